@@ -276,10 +276,16 @@ fn print_summary(args: &Sim, summary: &Summary) {
 
 fn list(args: &Sim) -> Result<u8> {
     let bugs = Bug::ALL.iter();
-    let bugs = bugs.map(|bug| json!({"name": bug.name(), "what": bug.description(), "source": bug.source()}));
+    let bugs = bugs
+        .map(|bug| json!({"name": bug.name(), "what": bug.description(), "source": bug.source()}));
     args.output.print_line(&Vec::from_iter(bugs), || {
         for bug in Bug::ALL {
-            println!("{:<32} {} ({})", bug.name(), bug.description(), bug.source());
+            println!(
+                "{:<32} {} ({})",
+                bug.name(),
+                bug.description(),
+                bug.source()
+            );
         }
     })?;
     Ok(VALID)

@@ -69,10 +69,7 @@ fn a_merge_without_one_part_is_not_judged() {
     let stdout = run_unknown(&sandbox, "merge p --junit junit.xml");
     assert!(stdout.contains("part 2/2: it is not among"), "{stdout}");
     let junit = read(&sandbox, "junit.xml");
-    assert!(
-        is_error(&junit, "part 2/2"),
-        "{junit}"
-    );
+    assert!(is_error(&junit, "part 2/2"), "{junit}");
 }
 
 #[test]
@@ -157,7 +154,10 @@ fn a_default_fault_that_the_machine_cannot_inject_is_not_judged() {
     let (code, faults) = skipped_faults("");
     assert_eq!(code, Some(UNKNOWN));
     assert!(faults.contains(&"\"partition\"".to_owned()), "{faults:?}");
-    assert!(is_error(&read(&sandbox, "runs/latest/junit.xml"), "partition"));
+    assert!(is_error(
+        &read(&sandbox, "runs/latest/junit.xml"),
+        "partition"
+    ));
     // A user who chooses the environment has also chosen its faults.
     assert_eq!(skipped_faults("--env loopback").1, [""; 0]);
 }

@@ -240,10 +240,7 @@ fn a_killed_suite_run_is_resumed() {
     assert!(before.len() < 5, "it was not killed in time");
 
     let published = fs::read_to_string(&junit).unwrap();
-    assert!(
-        published.contains(" type=\"unfinished\">"),
-        "{published}"
-    );
+    assert!(published.contains(" type=\"unfinished\">"), "{published}");
     // A suite that fails to start also removes the stale JUnit file.
     assert_eq!(
         sandbox

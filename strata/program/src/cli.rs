@@ -37,7 +37,9 @@ pub fn run(command: Command) -> u8 {
         .init();
     let result = match command {
         Command::Store(command) => command.run(),
-        Command::Bench(bench) => benchmarks::run(&bench).map_err(|error| format!("{error:#}").into()),
+        Command::Bench(bench) => {
+            benchmarks::run(&bench).map_err(|error| format!("{error:#}").into())
+        }
         Command::Sources => {
             println!("{}", strata::BUILD);
             Ok(())

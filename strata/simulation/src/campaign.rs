@@ -95,12 +95,7 @@ impl Detection {
 
 /// Plants a bug and looks for it in `trials` disjoint ranges of at most `limit` seeds. Returns `None` if this build has no
 /// planted bugs.
-pub fn detect(
-    bug: Bug,
-    trials: u64,
-    limit: u64,
-    interrupted: &AtomicBool,
-) -> Option<Detection> {
+pub fn detect(bug: Bug, trials: u64, limit: u64, interrupted: &AtomicBool) -> Option<Detection> {
     if !bug.plant() {
         return None;
     }

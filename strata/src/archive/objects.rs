@@ -62,6 +62,7 @@ impl MemoryObjects {
     }
 
     /// Flips a bit in an object.
+    #[cfg(test)]
     pub(crate) fn damage(&self, name: &str, at: usize) {
         let mut state = self.0.lock();
         if let Some(object) = state.objects.get_mut(name) {

@@ -335,7 +335,8 @@ fn damage_is_reported_with_its_object() {
     let names = objects.names();
     for name in &names {
         objects.damage(name, 30);
-        let findings = super::verify::verify(&objects);
+        let findings =
+            super::verify::VerifyReport::from_archive(&objects).map(|report| report.findings);
         let error_text = match findings {
             Ok(findings) => findings
                 .iter()

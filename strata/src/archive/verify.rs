@@ -20,17 +20,6 @@ pub struct VerifyReport {
     pub not_reached: Vec<(String, ArchiveError)>,
 }
 
-/// Returns the result for each item. Fails if anything could not be fetched.
-pub fn verify(objects: &dyn Objects) -> Result<Vec<Finding>> {
-    let VerifyReport {
-        findings,
-        mut not_reached,
-    } = VerifyReport::from_archive(objects)?;
-    not_reached
-        .pop()
-        .map_or(Ok(findings), |(_, error)| Err(error))
-}
-
 impl VerifyReport {
     /// Verifies an archive. Fails only if the location cannot be listed or holds no archive.
     pub fn from_archive(objects: &dyn Objects) -> Result<Self> {

@@ -460,11 +460,12 @@ pub(crate) fn decode_pages(bytes: Arc<Vec<u8>>, from: usize) -> Result<Vec<Page>
     }
 }
 
-/// Appends a page in the encoding used by blocks and snapshot chunks.
+#[cfg(test)]
 pub(crate) fn put_page(out: &mut Vec<u8>, page: &Page) {
     put_page_parts(out, &page.low, page.high.as_ref(), page.leaf());
 }
 
+/// Appends a page in the encoding used by blocks and snapshot chunks.
 pub(crate) fn put_page_parts(out: &mut Vec<u8>, low: &Key, high: Option<&Key>, leaf: &Leaf) {
     put_lengths(out, low, high);
     out.put_u64_le(leaf.lsn);

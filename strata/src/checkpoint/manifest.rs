@@ -57,7 +57,12 @@ pub struct FileRef {
 
 impl FileRef {
     /// Describes a file that is about to be written. Its name is unique even across diverged histories.
-    pub(crate) fn planned(plan: Plan, meta: SnapshotMeta, root: StateChecksum, time_ms: u64) -> Self {
+    pub(crate) fn planned(
+        plan: Plan,
+        meta: SnapshotMeta,
+        root: StateChecksum,
+        time_ms: u64,
+    ) -> Self {
         let Plan { level, base } = plan;
         let kind = match base {
             0 => "F".to_owned(),
@@ -238,7 +243,8 @@ impl Manifest {
             ..self.clone()
         };
         let json = serde_json::to_string(&manifest).expect("a manifest is plain data");
-        line::replace(disk, NAME, &json, !Bug::ManifestNotSynced.is_planted()).map_err(io_error(NAME))
+        line::replace(disk, NAME, &json, !Bug::ManifestNotSynced.is_planted())
+            .map_err(io_error(NAME))
     }
 }
 

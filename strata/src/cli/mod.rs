@@ -63,7 +63,7 @@ impl Command {
                 if let Some(bug) = serve.bug {
                     // Planting cannot fail, because builds without planted bugs reject the flag.
                     bug.plant();
-                    tracing::warn!("this server carries a planted bug: {}", bug.name);
+                    tracing::warn!("this server carries a planted bug: {}", bug.name());
                 }
                 let config = serve
                     .config()

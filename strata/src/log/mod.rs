@@ -275,6 +275,7 @@ impl DeltaLog {
 
     /// Removes or archives the segments that hold only entries before `first`. Also removes archived segments that hold
     /// only entries up to `oldest`, the oldest restore point.
+    #[cfg(test)]
     pub(crate) fn remove_before(&mut self, first: Index, oldest: Index) -> Result<(), LogError> {
         self.release(ShardId::default(), first, oldest);
         self.remove_released()

@@ -18,7 +18,7 @@
 use super::channels::{Cut, Message, Outbox};
 use super::command::{Input, put_count, put_option, put_text};
 use super::session::{self, Origins, Seen, SessionRecord};
-use super::{Applied, Capture, CommandError, Machine, Refusal, Totals};
+use super::{Applied, CommandError, Machine, Refusal, Totals};
 use crate::api::ClientId;
 use crate::bugs::Bug;
 use crate::pages::Pages;
@@ -383,7 +383,8 @@ impl Machine {
     }
 
     /// Creates a machine from a capture.
-    pub(crate) fn from_capture(capture: Capture) -> Result<Self, StateError> {
+    #[cfg(test)]
+    pub(crate) fn from_capture(capture: super::Capture) -> Result<Self, StateError> {
         Self::from_pages(capture.pages, capture.applied)
     }
 }

@@ -20,7 +20,7 @@ mod tests;
 mod tree;
 mod unloaded;
 
-pub use bulk::{Change, Growth};
+pub use bulk::Change;
 pub use leaf::{Leaf, MAX_KEY};
 pub use overlay::{Page, Size};
 pub use selection::PageSelection;
@@ -145,11 +145,6 @@ impl Pages {
     /// Returns the corruption found in a lazily loaded part, if any. No result from these pages may be used after that.
     pub fn corruption(&self) -> Option<&Corruption> {
         self.files.as_ref()?.source.broken()
-    }
-
-    /// The LSN of the last change.
-    pub(crate) fn lsn(&self) -> Lsn {
-        self.lsn
     }
 
     /// Resets the change counters, because everything up to `lsn` is now part of a capture.

@@ -81,7 +81,11 @@ pub struct Admission {
 }
 
 impl Standing {
-    pub(crate) fn from_recovered(id: ServerId, members: &BTreeSet<ServerId>, log: &RecoveredLog) -> Self {
+    pub(crate) fn from_recovered(
+        id: ServerId,
+        members: &BTreeSet<ServerId>,
+        log: &RecoveredLog,
+    ) -> Self {
         let last = log.base.0 + log.entries.len() as u64;
         let is_empty = last == 0 && log.hard_state == HardState::default();
         let is_alone = members.iter().eq([&id]);

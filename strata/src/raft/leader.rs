@@ -240,8 +240,8 @@ impl Raft {
             members.voters.append(&mut members.learners);
             index = index.max(members.agreed(stored));
         }
-        let is_current_term = self.log.term(index) == Some(self.term)
-            || Bug::EarlierTermCommitted.is_planted();
+        let is_current_term =
+            self.log.term(index) == Some(self.term) || Bug::EarlierTermCommitted.is_planted();
         if index > self.log.commit && is_current_term {
             let previous_commit = self.log.commit;
             self.commit_to(index);

@@ -55,8 +55,7 @@ impl Raft {
         if self.role != Role::Leader || self.lease.given_up {
             return false;
         }
-        if Bug::LeaseNeverExpires.is_planted()
-            && self.log.term(self.log.commit) == Some(self.term)
+        if Bug::LeaseNeverExpires.is_planted() && self.log.term(self.log.commit) == Some(self.term)
         {
             return true;
         }

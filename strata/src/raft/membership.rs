@@ -48,9 +48,8 @@ impl Membership {
 
     /// Returns the sets that must each have a majority. Without voters there is never a quorum.
     fn sets(&self) -> impl Iterator<Item = &BTreeSet<ServerId>> {
-        let outgoing = Some(&self.outgoing).filter(|set| {
-            !set.is_empty() && !Bug::JointQuorumIgnoresOldVoters.is_planted()
-        });
+        let outgoing = Some(&self.outgoing)
+            .filter(|set| !set.is_empty() && !Bug::JointQuorumIgnoresOldVoters.is_planted());
         std::iter::once(&self.voters).chain(outgoing)
     }
 

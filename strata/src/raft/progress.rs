@@ -142,7 +142,8 @@ impl Progress {
         match &mut self.flow {
             Flow::Probe { waiting } => *waiting = false,
             Flow::Replicate { inflight }
-                if is_full && (inflight.len() >= max_messages || !Bug::FullWindowKept.is_planted()) =>
+                if is_full
+                    && (inflight.len() >= max_messages || !Bug::FullWindowKept.is_planted()) =>
             {
                 inflight.pop_front();
             }

@@ -49,7 +49,8 @@ impl Raft {
         if self.role != Role::Leader {
             return;
         }
-        if self.log.term(self.log.commit) != Some(self.term) && !Bug::ReadBeforeFirstCommit.is_planted()
+        if self.log.term(self.log.commit) != Some(self.term)
+            && !Bug::ReadBeforeFirstCommit.is_planted()
         {
             // A leader does not know the latest commit index until it has committed an entry in its own term.
             self.reads.before_first_commit.push((from, id));

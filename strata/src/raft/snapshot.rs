@@ -170,8 +170,8 @@ impl Raft {
         let Some(follower) = self.progress.get_mut(&to) else {
             return;
         };
-        let purged = Bug::PurgedLeaderSendsNoSnapshot.is_planted()
-            && self.log.first() > self.log.last();
+        let purged =
+            Bug::PurgedLeaderSendsNoSnapshot.is_planted() && self.log.first() > self.log.last();
         if self.log.applied == 0 || !follower.active || self.lost.is_some() || purged {
             // There is nothing to send, or the follower is inactive. Its next response triggers a retry.
             follower.flow = Flow::Probe { waiting: true };

@@ -62,6 +62,7 @@ enum RequestKind {
 }
 
 impl Requests {
+    #[cfg(test)]
     pub fn waiting(&self) -> usize {
         self.writes.len() + self.reads.len() + self.admitted.values().map(Vec::len).sum::<usize>()
     }

@@ -40,11 +40,6 @@ impl Replica {
         self.replayed
     }
 
-    /// Returns the number of client requests that await a response.
-    pub(crate) fn pending_requests(&self) -> usize {
-        self.requests.waiting()
-    }
-
     /// Returns the replica's status. The server adds the timing fields.
     pub fn status(&self) -> Status {
         Status {

@@ -40,7 +40,15 @@ fn every_benchmark_reports_a_result() {
 fn a_benchmark_that_is_killed_leaves_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let mut bench = Command::new(env!("CARGO_BIN_EXE_strata"))
-        .args(["bench", "restore", "--mib", "2", "--repeats", "1000000", "--dir"])
+        .args([
+            "bench",
+            "restore",
+            "--mib",
+            "2",
+            "--repeats",
+            "1000000",
+            "--dir",
+        ])
         .arg(dir.path())
         .stderr(std::process::Stdio::null())
         .spawn()
@@ -54,7 +62,9 @@ fn a_benchmark_that_is_killed_leaves_nothing() {
         }
     };
     let scratch = dir.path().join(format!("strata-bench-{}", bench.id()));
-    wait_until("the benchmark created no directory", &|| entries(&scratch) > 0);
+    wait_until("the benchmark created no directory", &|| {
+        entries(&scratch) > 0
+    });
     bench.kill().unwrap();
     bench.wait().unwrap();
     wait_until("the directory was not removed", &|| {

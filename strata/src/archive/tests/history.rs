@@ -7,7 +7,7 @@ use crate::archive::layout::Shard;
 use crate::archive::named::{self, NamedPoint};
 use crate::archive::objects::Listed;
 use crate::archive::restore::{ClusterSelector, RestoreTarget, restore};
-use crate::archive::verify::verify;
+use crate::archive::verify::VerifyReport;
 use crate::archive::writer::ArchiveOutcome;
 use crate::archive::{
     ArchiveError, ArchiveRequest, ArchiveWork, Claim, MemoryObjects, Objects, Result, Writer,
@@ -160,7 +160,9 @@ pub fn count(objects: &dyn Objects, target: &RestoreTarget) -> std::result::Resu
 }
 
 pub(crate) fn verify_errors(objects: &dyn Objects) -> String {
-    let findings = verify(objects).unwrap().into_iter();
+    let report = VerifyReport::from_archive(objects).unwrap();
+    assert!(report.not_reached.is_empty(), "{report:?}");
+    let findings = report.findings.into_iter();
     findings
         .filter_map(|finding| finding.state.err())
         .collect::<Vec<_>>()
