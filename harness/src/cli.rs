@@ -188,32 +188,4 @@ mod tests {
     fn the_command_line_is_consistent() {
         Cli::command().debug_assert();
     }
-
-    #[test]
-    fn a_renamed_flag_has_the_same_effect_under_its_former_name() {
-        for (command, former, current) in [
-            ("test", "--upkeep", "--maintenance"),
-            ("test", "--stretch 3", "--fault-time-scale 3"),
-            ("suite s.yaml", "--nights", "--recent-failures"),
-            ("suite s.yaml", "--board", "--known-bugs"),
-            ("shrink run", "--least 2", "--min-failures 2"),
-            (
-                "bisect a b --test t.yaml",
-                "--fails 1/2",
-                "--failure-rate 1/2",
-            ),
-            ("compare a b", "--anyway", "--allow-different"),
-            ("tune", "--away 5s", "--downtime 5s"),
-        ] {
-            let [former, current, neither] = [former, current, ""].map(|flag| {
-                let line = format!("shakedown {command} {flag}");
-                format!(
-                    "{:?}",
-                    <Cli as clap::Parser>::try_parse_from(line.split_whitespace()).unwrap()
-                )
-            });
-            assert_eq!(former, current);
-            assert_ne!(current, neither);
-        }
-    }
 }

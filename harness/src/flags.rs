@@ -98,7 +98,7 @@ impl Profile {
             ..spec.clone()
         };
         let system = crate::run::prepare::validate(bare, binary)?.system;
-        let deviations = systems::internal::deviations(system.as_ref());
+        let deviations = system.deviations();
         for deviation in deviations
             .into_iter()
             .filter(|deviation| !deviation.is_fixed)

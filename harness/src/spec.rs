@@ -85,7 +85,7 @@ pub(crate) struct TestSpec {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub bulk_writes: bool,
     /// Whether to run the system's maintenance tasks before and during the load. By default, only a tuning runs them.
-    #[serde(rename(serialize = "upkeep"), alias = "upkeep")]
+    #[serde(alias = "upkeep")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub maintenance: Option<bool>,
     /// The kinds of traffic of the description to send during the load. An exploration draws them.
@@ -116,7 +116,7 @@ pub(crate) struct TestSpec {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub schedule: Vec<ScheduledFault>,
     /// Scale factor for the durations of random faults and the pauses between them.
-    #[serde(rename(serialize = "stretch"), alias = "stretch")]
+    #[serde(alias = "stretch")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fault_time_scale: Option<u32>,
     /// Which directory operations a power loss may undo. [`resolve`] makes it `ordered` unless it is given. It is `None` in the
@@ -140,7 +140,7 @@ pub(crate) struct TestSpec {
     /// Interval between status requests to each server.
     pub status_every: Span,
     /// Time without faults before the final reads.
-    #[serde(rename(serialize = "quiet"), alias = "quiet")]
+    #[serde(alias = "quiet")]
     pub quiet_period: Span,
     /// Whether to compare the servers' local copies, if the system can read them.
     #[serde(skip_serializing_if = "Clone::clone")]

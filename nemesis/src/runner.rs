@@ -336,7 +336,7 @@ impl<'a> Run<'a> {
             };
             let limit = if needs_leader && view.leader().is_none() {
                 self.ctx.servers().map_or(LEADER_TIMEOUT, |servers| {
-                    servers.answers_within().max(LEADER_TIMEOUT)
+                    servers.startup_timeout().max(LEADER_TIMEOUT)
                 })
             } else {
                 SETTLE_TIMEOUT

@@ -1,6 +1,6 @@
 //! Backups that are taken at intervals, and the restore of a whole cluster from one of them.
 //!
-//! Unlike an [`Archive`](crate::Archive), which a store keeps up to date by itself, backups are taken by the harness.
+//! Unlike an [`Archive`], which a store keeps up to date by itself, backups are taken by the harness.
 
 use crate::Result;
 use async_trait::async_trait;
@@ -54,6 +54,16 @@ pub struct BackupPolicy {
     pub verifies_all: bool,
     /// Whether a backup captures all keys at the same instant, rather than each key at a different time.
     pub is_point_in_time: bool,
+}
+
+/// Systems that keep an archive.
+#[async_trait]
+pub trait Archive: Send + Sync {
+    /// Replaces the data directory of a stopped server with the newest state in the archive. Returns a summary of what
+    /// was restored.
+    async fn restore(&self, node: &NodeId, limit: Duration) -> Result<String>;
+    /// Returns whether the archive is in [`crate::archive_dir`], where faults can be injected into it.
+    fn is_in_run(&self) -> bool;
 }
 
 /// Systems that can be backed up and restored.

@@ -1,7 +1,6 @@
 //! What a store needs from its cluster and its clients: the section `cluster` of a description.
 
 use crate::described::template::{Resolver, Template};
-use crate::internal;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -79,7 +78,7 @@ impl FailureDetection {
     }
 
     /// Returns `None` if these settings do not give a duration and a whole number.
-    pub fn resolve(&self, settings: &dyn Resolver) -> Option<internal::FailureDetection> {
+    pub fn resolve(&self, settings: &dyn Resolver) -> Option<crate::FailureDetection> {
         let times = match &self.times {
             Some(times) => times.fill(settings).ok()?.parse().ok()?,
             None => 1,
@@ -88,7 +87,7 @@ impl FailureDetection {
             Some(time) => text::units::duration(&time.fill(settings).ok()?)?,
             None => std::time::Duration::ZERO,
         };
-        Some(internal::FailureDetection {
+        Some(crate::FailureDetection {
             demotion,
             timeout: text::units::duration(&self.timeout.fill(settings).ok()?)?
                 .checked_mul(times)?,

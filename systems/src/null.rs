@@ -3,7 +3,7 @@
 //! It is the reference store ([`checker::store`]) behind one lock, so it supports every operation and all its histories
 //! are valid. It runs no process and needs no environment, so a run measures only the harness's own overhead.
 
-use crate::{Client, Result, System};
+use crate::{Client, Properties, Result, System};
 use async_trait::async_trait;
 use checker::store::Store;
 use checker::{Op, Outcome};
@@ -51,6 +51,14 @@ impl System for Null {
 
     fn supports(&self, _op: &Op) -> bool {
         true
+    }
+
+    fn properties(&self) -> Properties {
+        Properties::default()
+    }
+
+    fn supports_local_read(&self, _read: &Op) -> bool {
+        false
     }
 
     async fn setup(&self, _env: Arc<dyn Environment>) -> Result<()> {

@@ -1,7 +1,8 @@
 //! Every system that can be tested, by name.
 
 use crate::described::{Described, Description, shipped};
-use crate::{Error, Null, Result, SettingDoc, Strata, System, null, strata};
+use crate::strata::Strata;
+use crate::{Error, Null, Result, SettingDoc, System, null, strata};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -40,12 +41,7 @@ const SYSTEMS: [Entry; 2] = [
         name: strata::NAME,
         description: "the reference system: a replicated key-value store built on checkpoints, a delta log and Raft",
         settings: strata::settings::docs,
-        build: |options| {
-            Ok(Arc::new(match options.binary {
-                Some(binary) => Strata::new(binary, options.settings)?,
-                None => Strata::built_in(options.settings)?,
-            }))
-        },
+        build: |options| Ok(Arc::new(Strata::new(options.binary, options.settings)?)),
     },
     Entry {
         name: null::NAME,
@@ -92,7 +88,7 @@ pub fn described(name: &str) -> Result<Option<&'static Description>> {
 /// [`Error::Setting`].
 pub fn by_name(name: &str, options: Options) -> Result<Arc<dyn System>> {
     if let Some(description) = described(name)? {
-        return Ok(Arc::new(Described::new(description, options)?));
+        return Ok(Arc::new(Described::new(description, options, false)?));
     }
     let names = || {
         SYSTEMS

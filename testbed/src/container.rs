@@ -37,7 +37,7 @@ pub struct Container {
     /// The image's root directory, which is never modified.
     pub root: PathBuf,
     /// The container's directory. Programs with the same directory share one container.
-    pub folder: PathBuf,
+    pub directory: PathBuf,
     /// User and group id. They appear to own all files, and no other ids are mapped.
     pub user: (u32, u32),
     pub hostname: String,
@@ -118,7 +118,7 @@ impl Container {
     }
 
     fn enter(&self) -> io::Result<()> {
-        let state = self.folder.join(STATE);
+        let state = self.directory.join(STATE);
         fs::create_dir_all(&state).map_err(at(&state))?;
         let path = state.join("programs");
         let mut list = File::options().create(true).append(true).open(&path)?;

@@ -25,26 +25,18 @@ static MOUNTED: Mutex<Vec<SyncHandle>> = Mutex::new(Vec::new());
 /// The simulated disk of one node. Its methods block on file I/O, so call them on a thread that may block.
 pub trait Disk: Send + Sync {
     /// Sets the disk fault, which lasts until the next call.
-    fn set_trouble(&self, fault: DiskFault);
+    fn set_fault(&self, fault: DiskFault);
     /// Returns the number of requests that the current fault has affected.
-    fn met(&self) -> u64;
+    fn affected_requests(&self) -> u64;
     /// Writes and syncs an unlinked file, and returns how long that took.
     fn probe(&self) -> io::Result<Duration>;
     /// Discards all unsynced data and returns the number of bytes lost. The node's programs must have exited.
     fn lose_power(&self) -> Result<u64>;
     /// Discards part of the unsynced data. Returns the numbers of lost and surviving bytes.
     fn tear(&self, tear: TornWrite) -> Result<(u64, u64)>;
-    /// Flips one bit at each of `count` offsets that hold data. The node's programs must have exited.
-    fn corrupt(&self, seed: u64, count: usize) -> Result<Vec<Flip>> {
-        self.corrupt_among(seed, count, &|_| true)
-    }
-    /// Like [`Disk::corrupt`], but only in the files whose paths, relative to the disk's root, satisfy `among`.
-    fn corrupt_among(
-        &self,
-        seed: u64,
-        count: usize,
-        among: &dyn Fn(&Path) -> bool,
-    ) -> Result<Vec<Flip>>;
+    /// Flips one bit at each of `count` offsets that hold data, in the files whose paths, relative to the disk's root, satisfy
+    /// `among`. The node's programs must have exited.
+    fn corrupt(&self, seed: u64, count: usize, among: &dyn Fn(&Path) -> bool) -> Result<Vec<Flip>>;
     /// Reverts the flips, except where the data has been overwritten.
     fn repair(&self, flips: &[Flip]) -> Result<()>;
     /// Makes the files that are no longer open for writing durable, as if the store had been installed long ago.
@@ -210,7 +202,7 @@ pub fn mount_throttled(
 impl From<faultfs::Error> for Error {
     fn from(error: faultfs::Error) -> Self {
         let faultfs::Error {
-            folder: directory,
+            directory,
             what,
             source,
         } = error;
@@ -222,12 +214,12 @@ impl From<faultfs::Error> for Error {
 }
 
 impl Disk for faultfs::Disk {
-    fn set_trouble(&self, fault: DiskFault) {
+    fn set_fault(&self, fault: DiskFault) {
         self.set_fault(fault);
     }
 
-    fn met(&self) -> u64 {
-        self.met()
+    fn affected_requests(&self) -> u64 {
+        self.affected_requests()
     }
 
     fn probe(&self) -> io::Result<Duration> {
@@ -242,13 +234,8 @@ impl Disk for faultfs::Disk {
         Ok(self.tear(tear)?)
     }
 
-    fn corrupt_among(
-        &self,
-        seed: u64,
-        count: usize,
-        among: &dyn Fn(&Path) -> bool,
-    ) -> Result<Vec<Flip>> {
-        Ok(self.corrupt_among(seed, count, among)?)
+    fn corrupt(&self, seed: u64, count: usize, among: &dyn Fn(&Path) -> bool) -> Result<Vec<Flip>> {
+        Ok(self.corrupt(seed, count, among)?)
     }
 
     fn repair(&self, flips: &[Flip]) -> Result<()> {

@@ -173,7 +173,7 @@ pub struct ConnectionOutage {
     /// The last connection error, and what happened to the node's servers and faults.
     pub why: String,
     /// Whether the outage was caused by a requested reboot.
-    pub asked_for: bool,
+    pub is_requested: bool,
 }
 
 /// A machine of the environment.
@@ -261,7 +261,7 @@ pub trait Node: Send + Sync {
     }
     /// Returns the reason if a process has exited because its machine or agent went down or ran out of memory, and not by its
     /// own fault.
-    fn taken_down(&self, process: &Process) -> Option<String> {
+    fn external_exit_cause(&self, process: &Process) -> Option<String> {
         process::out_of_memory::explain(process)
     }
     async fn signal(&self, process: &Process, signal: Signal) -> Result<()>;
@@ -282,11 +282,11 @@ pub trait Node: Send + Sync {
     }
 
     /// Creates a directory and its parents. Idempotent.
-    async fn make_folder(&self, path: &Path) -> Result<()> {
+    async fn create_dir(&self, path: &Path) -> Result<()> {
         files::create_dir(path)
     }
     /// Removes a directory recursively. Idempotent.
-    async fn remove_folder(&self, path: &Path) -> Result<()> {
+    async fn remove_dir(&self, path: &Path) -> Result<()> {
         files::remove_dir(path)
     }
     /// Creates or replaces a file in an existing directory.
@@ -331,7 +331,7 @@ pub trait Node: Send + Sync {
         Ok(process::usage::Activity::read(server))
     }
     /// Returns the total CPU time of all threads of a process. Fails if it has exited.
-    async fn processor_time(&self, process: &Process) -> Result<Duration> {
+    async fn cpu_time(&self, process: &Process) -> Result<Duration> {
         process::stat::cpu_time(process)
     }
 }
@@ -347,13 +347,13 @@ pub struct Link {
 /// node.
 #[async_trait]
 pub trait Network: Send + Sync {
-    /// Blocks all traffic from `from` to `to` until [`Network::mend`], and returns when that took effect. Idempotent.
+    /// Blocks all traffic from `from` to `to` until [`Network::restore`], and returns when that took effect. Idempotent.
     async fn cut(&self, from: &NodeId, to: &NodeId) -> Result<Instant>;
     /// Heals a link that was cut, so that packets from `from` reach `to` again.
-    async fn mend(&self, from: &NodeId, to: &NodeId) -> Result<()>;
+    async fn restore(&self, from: &NodeId, to: &NodeId) -> Result<()>;
     /// Makes a cut link abort each TCP connection that sends on it, so that no queued data arrives when it is restored.
     /// Returns false if the network cannot do that.
-    async fn reset_until_mended(&self, _from: &NodeId, _to: &NodeId) -> Result<bool> {
+    async fn reset_until_restored(&self, _from: &NodeId, _to: &NodeId) -> Result<bool> {
         Ok(false)
     }
     /// Returns why [`Network::shape`] is unsupported, or `None` if it is supported.
@@ -418,8 +418,8 @@ pub trait Network: Send + Sync {
         Ok(last.unwrap_or_else(Instant::now))
     }
     /// Heals all of these links.
-    async fn mend_all(&self, links: &[Link]) -> Result<()> {
-        let healing = links.iter().map(|link| self.mend(&link.from, &link.to));
+    async fn restore_all(&self, links: &[Link]) -> Result<()> {
+        let healing = links.iter().map(|link| self.restore(&link.from, &link.to));
         try_join_all(healing).await.map(drop)
     }
     /// Returns the counters of several links, in the same order.
@@ -442,7 +442,7 @@ pub trait Environment: Send + Sync {
     /// Returns the address at which the controller's clients reach `port` of a node, through a link that can be cut.
     fn client_addr(&self, node: &NodeId, port: u16) -> SocketAddr;
     /// Returns a local directory for the clients' files.
-    fn client_folder(&self) -> Option<&Path> {
+    fn client_dir(&self) -> Option<&Path> {
         self.nodes().first()?.dir().parent()
     }
     /// Describes the nodes' machines and their clock offsets, as pairs of label and text. Empty for local environments.
@@ -474,7 +474,7 @@ pub trait Environment: Send + Sync {
         None
     }
     /// Returns the intervals so far in which the controller had no connection to a node.
-    fn gaps(&self) -> Vec<ConnectionOutage> {
+    fn outages(&self) -> Vec<ConnectionOutage> {
         Vec::new()
     }
     /// Returns whether every node has given up the run for good, so that nothing is left to wait for.

@@ -116,7 +116,7 @@ fn sources<'a>(specs: impl IntoIterator<Item = &'a TestSpec>) -> Vec<Source> {
         };
         let (_, files) = named
             .entry(&spec.system)
-            .or_insert((&description.folder, BTreeSet::new()));
+            .or_insert((&description.directory, BTreeSet::new()));
         if let Ok(settings) = description.resolve_settings(&spec.system_settings()) {
             files.extend(named_files(description, &settings));
         }
@@ -153,7 +153,7 @@ impl Source {
         let description = registry::described(&self.system).ok()??;
         match &self.file {
             None => Some(content::sha256(description.text.as_bytes())),
-            Some(file) => content::from_file(&description.folder.join(file))
+            Some(file) => content::from_file(&description.directory.join(file))
                 .ok()
                 .map(|content| content.sha256),
         }

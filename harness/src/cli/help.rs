@@ -3,7 +3,6 @@
 use crate::campaigns::explore;
 use crate::commands::tune;
 use crate::spec::TestSpec;
-use crate::spec::renamed::RENAMED;
 use clap::{Arg, Command};
 use itertools::Itertools;
 use serde_json::Value;
@@ -137,7 +136,7 @@ fn with_default(flag: Arg, listed: &[&str], fields: &Value) -> Arg {
     let field = match flag.get_id().as_str() {
         name if !listed.contains(&name) => return flag,
         "workload" => "workloads",
-        name => RENAMED.former(name).unwrap_or(name),
+        name => name,
     };
     let plain = |value: &Value| {
         value

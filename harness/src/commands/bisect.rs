@@ -39,8 +39,8 @@ pub struct Bisect {
     #[arg(long, value_name = "COMMAND")]
     pub build: Option<String>,
     /// How often a bad version fails, as 1/5, 0.2 or 20%; if in doubt, give a lower value
-    #[arg(long = "failure-rate", alias = "fails", value_name = "SHARE", default_value = "1/5", value_parser = |text: &str| share(text, 0.01, 1.0))]
-    pub fails: f64,
+    #[arg(long, value_name = "SHARE", default_value = "1/5", value_parser = |text: &str| share(text, 0.01, 1.0))]
+    pub failure_rate: f64,
     /// Required confidence in the result
     #[arg(long, value_name = "SHARE", default_value = "99%", value_parser = |text: &str| share(text, 0.6, 0.999_999))]
     pub confidence: f64,
@@ -91,13 +91,13 @@ pub fn run(args: &Bisect) -> Result<u8> {
             Some(std::path::absolute(&version.name)?),
         )?)?;
     }
-    let mut belief = Belief::new(versions.len(), args.fails, args.confidence);
+    let mut belief = Belief::new(versions.len(), args.failure_rate, args.confidence);
     let ((typical_runs, max), run_time) = (belief.forecast(), expected_time(&spec));
     let forecast = format!(
         "{} versions; if a bad one fails {:.0} % of its runs, reaching {} confidence takes about {typical_runs} runs ({}), \
          and in 19 of 20 cases at most {max} ({}){}",
         versions.len(),
-        args.fails * 100.0,
+        args.failure_rate * 100.0,
         percent(args.confidence),
         approximate_duration(run_time * typical_runs as u32),
         approximate_duration(run_time * max as u32),

@@ -53,8 +53,8 @@ pub struct Compare {
     #[arg(long, num_args = 2, value_names = ["BASE", "NEW"], action = clap::ArgAction::Set)]
     names: Option<Vec<String>>,
     /// Compare runs even if their machines, loads or faults differ
-    #[arg(long = "allow-different", alias = "anyway", conflicts_with = "ab")]
-    pub anyway: bool,
+    #[arg(long, conflicts_with = "ab")]
+    pub allow_different: bool,
     #[command(flatten)]
     pub pages: ReportFiles,
     /// Exit with code 3 if a metric regressed, and with 2 if a test could not be compared
@@ -122,7 +122,7 @@ pub fn run(args: &Compare) -> Result<u8> {
             let (base, new) = (read(base)?, read(new)?);
             let mut context = Context::new(&base.side, &new.side);
             context.names = args.names();
-            let mut comparison = compare::compare(&base.side, &new.side, args.anyway);
+            let mut comparison = compare::compare(&base.side, &new.side, args.allow_different);
             comparison
                 .left_out
                 .extend(base.left_out.into_iter().chain(new.left_out));
@@ -180,7 +180,7 @@ fn variant(flags: &str, letter: &str) -> Result<(ComparedVariant, bool)> {
     let test = test.map_err(|error| variant_error(&error.render()))?;
     let refused = [
         (test.seed.is_some(), "--seed"),
-        (test.count != 1, "--repeats"),
+        (test.repeats != 1, "--repeats"),
         (test.plan, "--plan"),
         (test.name.is_some(), "--name"),
     ];

@@ -101,11 +101,11 @@ pub struct Explore {
     #[arg(long)]
     pub fail_fast: bool,
     /// Report findings as they are, without the runs that confirm them and find their mildest conditions
-    #[arg(long = "no-shrink", alias = "no-reduce")]
-    pub no_reduce: bool,
+    #[arg(long)]
+    pub no_shrink: bool,
     /// Start from the coverage and the findings of this earlier exploration, so that untried crash points come first
-    #[arg(long = "coverage-from", alias = "continue", value_name = "DIR")]
-    pub earlier: Option<PathBuf>,
+    #[arg(long, value_name = "DIR")]
+    pub coverage_from: Option<PathBuf>,
     /// Try one part of the crash points first, such as 2/8; `shakedown merge` combines the parts
     #[arg(long, value_name = "I/N")]
     pub part: Option<Part>,
@@ -284,9 +284,9 @@ impl Explore {
             ]
             .contains(&true)
             || [
-                self.earlier.is_some(),
+                self.coverage_from.is_some(),
                 self.part.is_some(),
-                self.no_reduce,
+                self.no_shrink,
                 self.known.is_some(),
                 self.strict,
             ]
@@ -315,7 +315,7 @@ impl Explore {
             .iter()
             .map(|(scenario, _)| scenario.name().to_owned())
             .collect();
-        if let Some(directory) = &self.earlier {
+        if let Some(directory) = &self.coverage_from {
             let earlier = Store::at(directory).summary().map_err(Failure::usage)?;
             if earlier.exploration.system != header.system {
                 let why = format!(
@@ -330,7 +330,7 @@ impl Explore {
         header.environment = session.environment().to_owned();
         header.time_s = self.time_limit().unwrap_or(DEFAULT_TIME).as_secs_f64();
         header.until_covered = self.until_covered;
-        (header.fail_fast, header.reduces) = (self.fail_fast, !self.no_reduce);
+        (header.fail_fast, header.reduces) = (self.fail_fast, !self.no_shrink);
         header.part = self.part.map(|part| part.to_string());
         if let Some(note) = known.mismatch(&header.system) {
             session.progress().note(&note);

@@ -21,8 +21,8 @@ pub struct Shrink {
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=100))]
     pub repeats: Option<u32>,
     /// Minimum number of runs in which a candidate must fail; default: 1 with --repeats
-    #[arg(long = "min-failures", alias = "least", value_name = "RUNS", value_parser = clap::value_parser!(u32).range(1..=100))]
-    pub least: Option<u32>,
+    #[arg(long, value_name = "RUNS", value_parser = clap::value_parser!(u32).range(1..=100))]
+    pub min_failures: Option<u32>,
     /// Time budget; no run is started that would exceed it
     #[arg(long = "for", value_name = "TIME", default_value = "1h")]
     pub time: Span,
@@ -42,7 +42,7 @@ pub fn run(args: &Shrink) -> Result<u8> {
     if Store::exists_at(&args.run) {
         return reduce_findings(args);
     }
-    let rule = match (args.repeats, args.least) {
+    let rule = match (args.repeats, args.min_failures) {
         (None, None) => Rule::BY_FREQUENCY,
         (repeats, min_failures) => Rule {
             repeats: repeats.unwrap_or(3),
@@ -96,7 +96,7 @@ pub fn run(args: &Shrink) -> Result<u8> {
 }
 
 fn reduce_findings(args: &Shrink) -> Result<u8> {
-    if args.repeats.is_some() || args.least.is_some() || args.out.is_some() {
+    if args.repeats.is_some() || args.min_failures.is_some() || args.out.is_some() {
         let why = "--repeats, --min-failures and --out are for a single run. An exploration takes only --for and --binary";
         return Err(why).usage_at(&args.run);
     }

@@ -18,11 +18,8 @@ use std::time::{Duration, Instant};
 #[derive(Clone, Debug, Args)]
 pub struct Sim {
     /// Number of seeds [default: 1000]; for planted bugs, the number of trials, each with its own seeds [default: 3]
-    #[arg(long, value_name = "N", conflicts_with_all = ["seed", "seeds", "trials"])]
+    #[arg(long, value_name = "N", conflicts_with = "seed")]
     pub repeats: Option<u64>,
-    /// Former name of --repeats
-    #[arg(long, default_value_t = 1_000, hide = true)]
-    pub seeds: u64,
     /// First seed
     #[arg(long, default_value_t = 0)]
     pub from: u64,
@@ -30,14 +27,14 @@ pub struct Sim {
     #[arg(long, value_name = "NAME", conflicts_with_all = ["bug", "bugs"])]
     pub workload: Option<String>,
     /// Run only this seed and print its details
-    #[arg(long, conflicts_with_all = ["seeds", "from"])]
+    #[arg(long, conflicts_with = "from")]
     pub seed: Option<u64>,
     /// Stop after this time, for example 5m
-    #[arg(long = "for", alias = "time")]
+    #[arg(long = "for")]
     pub time: Option<Span>,
     /// Stop at the first violation
-    #[arg(long = "fail-fast", alias = "stop")]
-    pub stop: bool,
+    #[arg(long)]
+    pub fail_fast: bool,
     /// Number of threads; default: one per CPU
     #[arg(long)]
     pub threads: Option<usize>,
@@ -52,9 +49,6 @@ pub struct Sim {
     /// Plant every known bug in turn and print a table of the results
     #[arg(long, conflicts_with_all = ["seed", "bug"], help_heading = "Planted bugs")]
     pub bugs: bool,
-    /// Former name of --repeats for planted bugs
-    #[arg(long, default_value_t = 3, hide = true)]
-    pub trials: u64,
     /// Maximum number of seeds per trial
     #[arg(long, default_value_t = 10_000, help_heading = "Planted bugs")]
     pub limit: u64,
@@ -65,15 +59,14 @@ pub struct Sim {
     pub output: Output,
 }
 
+/// The default of `--repeats`.
+const DEFAULT_SEEDS: u64 = 1_000;
+/// The default of `--repeats` for planted bugs.
+const DEFAULT_TRIALS: u64 = 3;
 /// Interval between progress lines when standard error is not a terminal.
 const HEARTBEAT: Duration = Duration::from_secs(10);
 
 pub fn run(args: &Sim) -> Result<u8> {
-    let args = &Sim {
-        seeds: args.repeats.unwrap_or(args.seeds),
-        trials: args.repeats.unwrap_or(args.trials),
-        ..args.clone()
-    };
     if args.list_bugs {
         return list(args);
     }
@@ -156,7 +149,8 @@ fn run_one(args: &Sim, seed: u64) -> Result<u8> {
 }
 
 fn run_many(args: &Sim) -> Result<u8> {
-    if args.seeds == 0 {
+    let seed_count = args.repeats.unwrap_or(DEFAULT_SEEDS);
+    if seed_count == 0 {
         return Err(Failure::usage("--repeats must be at least 1"));
     }
     let timed_out = AtomicBool::new(false);
@@ -182,15 +176,15 @@ fn run_many(args: &Sim) -> Result<u8> {
             let end = if terminal { "\r" } else { "\n" };
             eprint!(
                 "{seeds} of {} seeds, {rate:.0}/s, {violations} violations{end}",
-                args.seeds
+                seed_count
             );
         }
     };
     let summary = campaign::run_seeds(
         args.from,
-        args.seeds,
+        seed_count,
         threads(args),
-        args.stop,
+        args.fail_fast,
         &timed_out,
         &progress,
         &|seed| simulate(args, seed),
@@ -292,6 +286,7 @@ fn list(args: &Sim) -> Result<u8> {
 }
 
 fn hunt(args: &Sim) -> Result<u8> {
+    let trials = args.repeats.unwrap_or(DEFAULT_TRIALS).max(1);
     let selected_bugs: Vec<Bug> = match &args.bug {
         None => Bug::ALL.to_vec(),
         Some(name) => {
@@ -306,7 +301,7 @@ fn hunt(args: &Sim) -> Result<u8> {
     let never_stop = AtomicBool::new(false);
     let mut detections: Vec<(Bug, Detection)> = Vec::new();
     for bug in selected_bugs {
-        let hunt = campaign::detect(bug, args.trials.max(1), args.limit, &never_stop).ok_or_else(|| {
+        let hunt = campaign::detect(bug, trials, args.limit, &never_stop).ok_or_else(|| {
             Failure::usage(
                 "this build has no planted bugs; use `cargo run --release -p harness --features bugs -- sim --bugs`",
             )

@@ -26,11 +26,11 @@ pub struct SuiteArgs {
     #[arg(long)]
     pub plan: bool,
     /// Print which tests have been failing in recent suite runs, since when and why, and exit
-    #[arg(long = "recent-failures", alias = "nights", conflicts_with_all = ["plan", "resume", "junit"])]
-    pub nights: bool,
+    #[arg(long, conflicts_with_all = ["plan", "resume", "junit"])]
+    pub recent_failures: bool,
     /// Print how often each known bug was found and its control passed, over all suite runs, and exit
-    #[arg(long = "known-bugs", alias = "board", conflicts_with_all = ["plan", "nights", "resume", "junit"])]
-    pub board: bool,
+    #[arg(long, conflicts_with_all = ["plan", "recent_failures", "resume", "junit"])]
+    pub known_bugs: bool,
     /// Directory with the releases that the tests name, each as SYSTEM-RELEASE
     #[arg(
         long,
@@ -122,7 +122,7 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
         reruns: args.reruns,
         repeats: args.repeats,
         releases: args.binary.is_none().then(|| args.releases.clone()),
-        keep_missing: args.board,
+        keep_missing: args.known_bugs,
     };
     let copies = Copies {
         junit: args.junit.clone(),
@@ -146,7 +146,7 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
     suite.shrink = (args.no_shrink.then_some(Span(Duration::ZERO)))
         .or(args.shrink)
         .or(suite.shrink);
-    if args.board {
+    if args.known_bugs {
         let board =
             suite::board::Board::load(&suite, &SuiteDir::path_of(&args.store.runs, &suite.name))?;
         super::print_result(
@@ -157,7 +157,7 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
         )?;
         return Ok(exit::VALID);
     }
-    if args.nights {
+    if args.recent_failures {
         let directory = SuiteDir::path_of(&args.store.runs, &suite.name);
         let all = suite::latest_suite_runs(&directory)?;
         let findings = suite::latest_findings(&directory, &all);

@@ -35,8 +35,8 @@ pub struct SweepArgs {
     #[arg(long, value_name = "NUMBER")]
     pub cell: Option<u32>,
     /// Number of recoveries in each cell; overrides the spec
-    #[arg(long = "repeats", alias = "recoveries", value_name = "N")]
-    pub recoveries: Option<u32>,
+    #[arg(long, value_name = "N")]
+    pub repeats: Option<u32>,
     /// Stop a cell early once its mean has this relative precision, such as 0.1; the least precise cells run first
     #[arg(long, value_name = "SHARE")]
     pub precision: Option<f64>,
@@ -198,7 +198,7 @@ fn read(args: &SweepArgs, resumed: bool) -> Result<SweepSpec> {
         }
         resolve_base(args, &mut spec)?;
         return Ok(SweepSpec {
-            recoveries: args.recoveries.unwrap_or(spec.recoveries),
+            recoveries: args.repeats.unwrap_or(spec.recoveries),
             controls: args.controls.unwrap_or(spec.controls),
             seed: args.seed.or(spec.seed),
             part: args.part.or(spec.part),
@@ -208,7 +208,7 @@ fn read(args: &SweepArgs, resumed: bool) -> Result<SweepSpec> {
         });
     }
     let fixed_flags = [
-        (args.recoveries.is_some(), "--repeats"),
+        (args.repeats.is_some(), "--repeats"),
         (args.controls.is_some(), "--controls"),
         (args.seed.is_some(), "--seed"),
         (args.part.is_some(), "--part"),

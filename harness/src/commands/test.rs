@@ -38,8 +38,8 @@ pub struct Test {
     #[arg(long, visible_alias = "for", help_heading = heading::LOAD)]
     pub time: Option<Span>,
     /// Multiply the durations of faults and pauses by this factor, for stores that detect failures slowly
-    #[arg(long = "fault-time-scale", alias = "stretch", value_name = "FACTOR", help_heading = heading::FAULTS)]
-    pub stretch: Option<u32>,
+    #[arg(long, value_name = "FACTOR", help_heading = heading::FAULTS)]
+    pub fault_time_scale: Option<u32>,
     /// Target rate, in operations per second, for example 500/s
     #[arg(long, value_parser = text::units::parse_rate, help_heading = heading::LOAD)]
     pub rate: Option<u64>,
@@ -59,19 +59,14 @@ pub struct Test {
     #[arg(long)]
     pub seed: Option<u64>,
     /// Number of runs, with consecutive seeds; with several, --html and --markdown write FILE-SEED for each
-    #[arg(
-        long = "repeats",
-        alias = "count",
-        value_name = "N",
-        default_value_t = 1
-    )]
-    pub count: u32,
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    pub repeats: u32,
     /// Stop the load as soon as a violation is detected during the run
     #[arg(long, help_heading = heading::CHECKING)]
     pub fail_fast: bool,
     /// Run the store's maintenance tasks, such as compaction, before and during the load
-    #[arg(long = "maintenance", alias = "upkeep", help_heading = heading::LOAD)]
-    pub upkeep: bool,
+    #[arg(long, help_heading = heading::LOAD)]
+    pub maintenance: bool,
     /// Do a rolling upgrade under load to the release in this directory, and roll it back
     #[arg(long, value_name = "DIR", help_heading = heading::FAULTS)]
     pub upgrade_to: Option<PathBuf>,
@@ -121,13 +116,13 @@ impl Test {
         }
         spec.overlap = self.overlap.or(spec.overlap);
         spec.seed = self.seed.or(spec.seed);
-        spec.fault_time_scale = self.stretch.or(spec.fault_time_scale);
+        spec.fault_time_scale = self.fault_time_scale.or(spec.fault_time_scale);
         spec.filesystem = self.filesystem.or(spec.filesystem);
         spec.fail_fast |= self.fail_fast;
-        spec.maintenance = self.upkeep.then_some(true).or(spec.maintenance);
+        spec.maintenance = self.maintenance.then_some(true).or(spec.maintenance);
         spec.upgrade_to = self.upgrade_to.clone().or(spec.upgrade_to);
         spec.upgrade_once |= self.upgrade_once;
-        if self.count == 0 {
+        if self.repeats == 0 {
             return Err(Failure::usage("--repeats 0: at least one run is needed"));
         }
         spec.validate()
@@ -189,7 +184,7 @@ pub fn run(args: &Test) -> Result<u8> {
         }
     };
     let first_seed = spec.seed.unwrap_or_else(prepare::fresh_seed);
-    let seeds = (0..args.count).map(|number| first_seed.wrapping_add(number.into()));
+    let seeds = (0..args.repeats).map(|number| first_seed.wrapping_add(number.into()));
     if args.plan {
         report_differences();
         session::preview(&checked, args.output)?;
@@ -224,7 +219,7 @@ pub fn run(args: &Test) -> Result<u8> {
             let printed = executed.and_then(|run| {
                 let results = &run.results;
                 conclusion.add(Subject::Run, name, results.valid.into(), &results.reason);
-                let pages = if args.count > 1 {
+                let pages = if args.repeats > 1 {
                     args.pages.with_seed(seed)
                 } else {
                     args.pages.clone()
@@ -237,7 +232,7 @@ pub fn run(args: &Test) -> Result<u8> {
         if let Some(failure) = failure {
             return unless_violated(Err(failure), || status == Status::Invalid);
         }
-        if args.count > 1 && !args.output.json {
+        if args.repeats > 1 && !args.output.json {
             println!("\n{}", sum_up(&conclusion));
         }
         Ok(status.exit_code())

@@ -124,9 +124,7 @@ impl Writer {
         let mut count = 0;
         loop {
             let node = &self.nodes[self.node % self.nodes.len()];
-            let Ok(mut client) =
-                systems::internal::connect_writer(self.system.as_ref(), node, self.is_bulk).await
-            else {
+            let Ok(mut client) = self.system.connect_writer(node, self.is_bulk).await else {
                 self.next_node().await;
                 continue;
             };

@@ -9,7 +9,7 @@ use systems::System;
 /// Begins the measurement, and returns the function that ends and saves it.
 pub(super) fn start(system: &dyn System) -> impl FnOnce(&RunDir) -> Result<()> + use<> {
     let began = Instant::now();
-    let measured = systems::internal::bucket(system).map(|bucket| (bucket.usage(), bucket));
+    let measured = system.bucket().map(|bucket| (bucket.usage(), bucket));
     if let Some((_, bucket)) = &measured {
         // The uploads of the prefill do not count.
         bucket.take_longest_upload();

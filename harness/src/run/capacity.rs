@@ -39,7 +39,10 @@ pub(super) async fn advice(prepared: &PreparedRun) -> Option<String> {
             .filter(|outcome| matches!(outcome, Outcome::Ok(_)))
             .count();
         rate = rate.max(served as f64 / began.elapsed().as_secs_f64());
-        if began.elapsed() <= system.late_after() || served == 0 || rate >= spec.rate as f64 {
+        if began.elapsed() <= system.properties().slow_response_threshold
+            || served == 0
+            || rate >= spec.rate as f64
+        {
             return None;
         }
     }

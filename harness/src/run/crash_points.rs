@@ -11,7 +11,7 @@ use serde::Serialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use systems::System;
-use systems::internal::{Writers, bucket, writers};
+use systems::Writers;
 use testbed::disk::Point;
 use testbed::tracer::Catalog;
 use testbed::{Environment, NodeId};
@@ -56,10 +56,10 @@ pub(super) fn trace_functions(
         Vec::from_iter(points.filter_map(|point: Point| point.function().map(str::to_owned)));
     let is_needed = !named.is_empty() || scenario.as_ref().is_some_and(Scenario::needs_tracer);
     // A node has one tracer, which cannot follow a zombie and its successor.
-    let operator = system
-        .operator()
-        .filter(|_| writers(system) == Writers::One);
-    let described = operator.map(|operator| operator.functions());
+    let servers = system
+        .servers()
+        .filter(|_| system.bucket_writers() == Writers::One);
+    let described = servers.map(|servers| servers.traced_functions());
     if !is_needed && (described.is_none() || explorer.is_none() || scenario.is_some()) {
         return Ok(());
     }
@@ -84,7 +84,9 @@ pub async fn save(prepared: &PreparedRun, directory: &RunDir) {
         let Some(disk) = node.disk() else { continue };
         match testbed::blocking::spawn(move || disk.points()).await {
             Ok(Ok(passed)) => {
-                let requests = bucket(prepared.system.as_ref())
+                let requests = prepared
+                    .system
+                    .bucket()
                     .map(|bucket| bucket.gate(node.id().as_str()).totals());
                 for (point, count) in passed.into_iter().chain(requests.unwrap_or_default()) {
                     let counts = points.entry(point).or_default();

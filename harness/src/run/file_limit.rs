@@ -15,7 +15,7 @@ pub(super) fn check(checked: &ValidatedTest, environment: &str) -> Result<()> {
         return Ok(());
     }
     let spec = &checked.spec;
-    let is_indirect = environment == "loopback" || checked.system.clients_are_programs();
+    let is_indirect = environment == "loopback" || checked.system.properties().clients_are_programs;
     let per_client = if is_indirect { PER_INDIRECT_CLIENT } else { 1 };
     let clients = spec.clients + spec.background.as_ref().map_or(0, |load| load.clients);
     let needed = RESERVED + PER_NODE * spec.nodes as u64 + per_client * clients as u64;

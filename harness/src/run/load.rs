@@ -80,8 +80,8 @@ pub async fn run(
             .await
             .inspect(|advice| progress.note(advice));
         maintenance.once().await;
-        if let Some(operator) = prepared.system.operator()
-            && let Err(error) = operator.fill_start_cache().await
+        if let Some(fast_start) = prepared.system.fast_start()
+            && let Err(error) = fast_start.fill_start_cache().await
         {
             tracing::warn!(%error, "the servers start more slowly than they could");
         }
@@ -531,7 +531,11 @@ impl<'a> RunState<'a> {
             .incomplete_servers()
             .map(|at| nodes[at].as_str())
             .collect();
-        let remark = final_reads_remark(&unresponsive, nodes.len(), prepared.system.clients());
+        let remark = final_reads_remark(
+            &unresponsive,
+            nodes.len(),
+            prepared.system.properties().clients,
+        );
         self.stored.run.not_exercised.extend(remark);
         Ok(())
     }
@@ -724,9 +728,9 @@ fn remarks(summary: &nemesis::ExecutionSummary) -> Vec<String> {
 /// Returns one remark for each period in which the controller could not reach a node. Reboots are reported by their
 /// faults.
 fn gaps(prepared: &PreparedRun, clock: Clock) -> Vec<String> {
-    let gaps = prepared.environment.iter().flat_map(|env| env.gaps());
+    let gaps = prepared.environment.iter().flat_map(|env| env.outages());
     let at = |moment: Instant| clock.time_of(moment) as f64 / 1e9;
-    gaps.filter(|gap| !gap.asked_for)
+    gaps.filter(|gap| !gap.is_requested)
         .map(|gap| {
             let until = match gap.back {
                 Some(back) => format!("to {:.1} s", at(back)),

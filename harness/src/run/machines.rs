@@ -167,7 +167,7 @@ pub(crate) async fn connect(
         agent: agent()?,
         programs: binary.map(Path::to_owned).into_iter().collect(),
         name: if name == "vagrant" { "vagrant" } else { "ssh" },
-        told: Arc::new(move |line| reporter.note(line)),
+        report: Arc::new(move |line| reporter.note(line)),
     };
     std::fs::create_dir_all(dir)?;
     let clients = dir.canonicalize()?;
@@ -175,7 +175,7 @@ pub(crate) async fn connect(
     selected
         .iter()
         .for_each(|machine| progress.note(&describe(machine)));
-    let machines = testbed::ssh::open_machines(selected, plan, required).await;
+    let machines = testbed::ssh::open(selected, plan, required).await;
     let machines = machines.map_err(|error| Failure::harness(error.to_string()))?;
     machines.keep_clients_in(clients);
     super::tunnel::announce(machines.as_ref(), progress);
@@ -192,7 +192,7 @@ pub(crate) async fn heal_machines(
 ) -> Vec<(String, testbed::Result<Option<String>>)> {
     let healing = machines.into_iter().map(|machine| async move {
         let node = format!("{} ({})", machine.login.node, machine.login.host);
-        (node, testbed::ssh::heal_machine(machine).await)
+        (node, testbed::ssh::heal(machine).await)
     });
     futures::future::join_all(healing).await
 }

@@ -22,7 +22,7 @@ impl<'a> Maintenance<'a> {
     /// Collects the system's tasks if the spec enables `maintenance`, and none otherwise.
     pub fn new(system: &'a dyn System, spec: &TestSpec, progress: &'a Progress) -> Self {
         let tasks = match spec.maintenance {
-            Some(true) => system.upkeep(),
+            Some(true) => system.periodic_tasks(),
             _ => Vec::new(),
         };
         Self {
@@ -78,7 +78,7 @@ impl<'a> Maintenance<'a> {
 
     /// Runs one task, and returns its error. That is only reported here, because a fault may have caused it.
     async fn perform(&self, task: &str) -> Option<String> {
-        match self.system.perform_upkeep(task).await {
+        match self.system.run_task(task).await {
             Ok(()) => {
                 tracing::info!(task, "maintenance task done");
                 self.failures.lock().remove(task);

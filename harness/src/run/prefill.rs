@@ -12,7 +12,6 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use systems::System;
-use systems::internal::{bulk_protocol, clients_per_program, connect_writer, writers_are_programs};
 use testbed::NodeId;
 use tokio::time::Instant;
 use workloads::keys::PRELOAD;
@@ -43,7 +42,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
 /// Estimates the duration of a spec's prefill and overwrites.
 pub(crate) fn expected_time(spec: &TestSpec) -> Duration {
     let described = systems::registry::described(&spec.system).ok().flatten();
-    let rate = match described.map(|description| description.server.late_after) {
+    let rate = match described.map(|description| description.server.slow_response_threshold) {
         // A typical response takes about a tenth of `slow-response-threshold`.
         Some(Some(late)) => TYPICAL_RATE.min(CLIENTS as f64 * 10.0 / late.0.as_secs_f64()),
         Some(None) => TYPICAL_RATE / 2.0,
@@ -168,7 +167,7 @@ impl Writes {
     /// Uses the fastest protocol, and adds writers unless each would be a process.
     pub fn at_full_speed(mut self, system: &dyn System) -> Self {
         self.is_bulk = true;
-        if !writers_are_programs(system) {
+        if !system.writers_are_programs() {
             self.clients = self.clients.max(FULL_SPEED_CLIENTS);
         }
         self.sharing_a_program(system)
@@ -176,8 +175,11 @@ impl Writes {
 
     /// Adds as many writers as one client program can serve. A store that acknowledges only once a second needs hundreds.
     pub fn sharing_a_program(mut self, system: &dyn System) -> Self {
-        if writers_are_programs(system) {
-            let shared = clients_per_program(system).min(MAX_SHARING_CLIENTS);
+        if system.writers_are_programs() {
+            let shared = system
+                .properties()
+                .clients_per_program
+                .min(MAX_SHARING_CLIENTS);
             self.clients = self.clients.max(shared);
         }
         self
@@ -202,7 +204,10 @@ impl Writes {
         nodes: &[NodeId],
         end: Instant,
     ) -> Result<Written> {
-        if self.is_bulk && system.clients_are_programs() && bulk_protocol(system).is_some() {
+        if self.is_bulk
+            && system.properties().clients_are_programs
+            && system.bulk_protocol().is_some()
+        {
             // The client program may create what all writes need, such as a stream.
             let mut program = Writer::connect(system, nodes, 0, false).await?;
             if let Err(reason) = self.send_next(&mut program, end).await {
@@ -213,7 +218,7 @@ impl Writes {
             (0..self.clients).map(|number| Writer::connect(system, nodes, number, self.is_bulk)),
         )
         .await?;
-        if self.rate.is_some() || system.clients_are_programs() {
+        if self.rate.is_some() || system.properties().clients_are_programs {
             // Starting a client and finding a writable server are no part of a latency or a speed, so the schedule starts after a first write.
             let first = writers.iter_mut().map(|writer| self.send_next(writer, end));
             if let Some(Err(reason)) = futures::future::join_all(first)
@@ -414,7 +419,9 @@ impl<'a> Writer<'a> {
         node: usize,
         is_bulk: bool,
     ) -> Result<Self> {
-        let client = connect_writer(system, &nodes[node % nodes.len()], is_bulk).await?;
+        let client = system
+            .connect_writer(&nodes[node % nodes.len()], is_bulk)
+            .await?;
         Ok(Self {
             system,
             nodes,
@@ -429,12 +436,10 @@ impl<'a> Writer<'a> {
         tokio::time::sleep(RETRY_PAUSE).await;
         self.node += 1;
         // If the node is unreachable, the next write on the old client reports the error.
-        if let Ok(other) = connect_writer(
-            self.system,
-            &self.nodes[self.node % self.nodes.len()],
-            self.is_bulk,
-        )
-        .await
+        if let Ok(other) = self
+            .system
+            .connect_writer(&self.nodes[self.node % self.nodes.len()], self.is_bulk)
+            .await
         {
             self.client = other;
         }

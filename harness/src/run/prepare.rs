@@ -246,7 +246,7 @@ async fn provision(
                 disk.skip_real_syncs();
             }
         }
-        if system.shares_folder() {
+        if system.properties().uses_shared_dir {
             let directory = systems::shared_dir(nodes[0].as_ref());
             environment.mount_shared_disk(&directory).await?;
         }
@@ -255,7 +255,7 @@ async fn provision(
         nodes.iter().try_for_each(|node| node.prepare_clock())?;
     }
     if nemesis::need_archive_disk(kinds)
-        && systems::internal::bucket_use(system).is_none()
+        && system.bucket_use().is_none()
         && let Some(archive) = systems::archive_dir(nodes[0].as_ref())
     {
         environment.mount_shared_disk(&archive).await?;
@@ -280,7 +280,7 @@ impl PreparedRun {
             .faults
             .iter()
             .any(|fault| fault.traits().rolls_back)
-            && !systems::internal::restores_itself(self.system.as_ref())
+            && !self.system.restores_itself()
     }
 
     pub fn nodes(&self) -> Vec<NodeId> {
@@ -337,7 +337,7 @@ pub(crate) async fn teardown(environment: Option<&dyn Environment>, nodes: usize
         return Ok(());
     };
     let teardown_result = environment.teardown().await;
-    if let Some(directory) = environment.client_folder() {
+    if let Some(directory) = environment.client_dir() {
         let nodes = (1..=nodes).map(|number| directory.join(NodeId::numbered(number).as_str()));
         for directory in nodes.chain([directory.to_owned()]) {
             testbed::container::clean_up(&directory)?;

@@ -75,8 +75,12 @@ impl PreparedRun {
             answers_within_s: self
                 .system
                 .servers()
-                .map_or(0.0, |servers| servers.answers_within().as_secs_f64()),
-            late_after_s: self.system.late_after().as_secs_f64(),
+                .map_or(0.0, |servers| servers.startup_timeout().as_secs_f64()),
+            late_after_s: self
+                .system
+                .properties()
+                .slow_response_threshold
+                .as_secs_f64(),
             faults_asked: self.plan.faults.len() as u32,
             operations_floor: spec.min_ops,
             clients: spec.clients as u64,
@@ -87,7 +91,7 @@ impl PreparedRun {
         // Each kind of connection has its own probe schedule, which covers all nodes.
         let method = Method {
             probe_interval: spec.probe_every.nanos(),
-            late: self.system.late_after().as_nanos() as u64,
+            late: self.system.properties().slow_response_threshold.as_nanos() as u64,
             sample_interval: spec.status_every.nanos(),
             ..Method::default()
         };
@@ -119,7 +123,7 @@ pub(super) fn unplanned_faults(plan: &FaultPlan) -> Vec<String> {
 
 /// Returns the settings that differ from the store's own defaults.
 pub(crate) fn deviations(system: &dyn systems::System) -> Vec<Deviation> {
-    let deviations = systems::internal::deviations(system).into_iter();
+    let deviations = system.deviations().into_iter();
     Vec::from_iter(deviations.map(|deviation| Deviation {
         key: deviation.key.to_owned(),
         value: deviation.value,

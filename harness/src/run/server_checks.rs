@@ -12,6 +12,7 @@ use super::suspect::{Evidence, Fault};
 use super::{backups, client_errors, episodes, failed_steps, recovery, replicas};
 use crate::exit::Result;
 use crate::interpreter::Clock;
+use crate::spec::TestSpec;
 use crate::spec::stored::SavedSpec;
 use checker::availability::{Attempt, Availability};
 use checker::crashes::{self, Exit};
@@ -29,7 +30,7 @@ use std::io::BufReader;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use systems::described::description::LogRules;
+use systems::described::{Description, LogRules};
 use testbed::ProcessState;
 
 /// The checks of every run that has servers, by their names under `checks` in `results.json`.
@@ -78,7 +79,7 @@ pub async fn record_late_exits(
             node.id(),
             process.pid
         );
-        let host = node.taken_down(&process);
+        let host = node.external_exit_cause(&process);
         if let Some(why) = &host {
             error.push_str(&format!(": {why}"));
         }
@@ -367,16 +368,14 @@ fn attempts(history: &History, probes: &[Probe]) -> Vec<Attempt> {
 }
 
 /// Returns the `logs` rules of the run's stored system description.
-fn log_rules(directory: &RunDir) -> systems::Result<LogRules> {
+fn log_rules(directory: &RunDir, spec: &TestSpec) -> systems::Result<LogRules> {
     let Ok(description) = fs::read_to_string(directory.path().join("system.yaml")) else {
         return Ok(LogRules::default());
     };
-    LogRules::for_run(&description, "system.yaml", || {
-        let saved = SavedSpec::read(directory)
-            .map_err(|error| systems::Error::Setting(error.to_string()))?;
-        let settings = saved.spec.settings.into_iter();
-        Ok(settings.map(|(name, value)| (name, value.0)).collect())
-    })
+    let description = Description::parse_stored(&description, "system.yaml")?;
+    let settings = spec.settings.iter();
+    let settings = settings.map(|(name, value)| (name.clone(), value.0.clone()));
+    Ok(description.log_rules(settings.collect()))
 }
 
 fn log_patterns(rules: &LogRules, is_strict: bool) -> LogPatterns {
@@ -410,13 +409,13 @@ fn search_logs(
         !run.failed_helpers
             .contains_key(&*log.file_stem().unwrap_or_default().to_string_lossy())
     };
-    let rules = match log_rules(directory) {
-        Ok(rules) => rules,
-        Err(error) => return Verdict::unknown(UnknownReason::Other, error.to_string()),
-    };
     let spec = SavedSpec::read(directory)
         .map(|saved| saved.spec)
         .unwrap_or_default();
+    let rules = match log_rules(directory, &spec) {
+        Ok(rules) => rules,
+        Err(error) => return Verdict::unknown(UnknownReason::Other, error.to_string()),
+    };
     let patterns = log_patterns(&rules, spec.strict_logs);
     let mut search = patterns.search();
     for node in &run.nodes {

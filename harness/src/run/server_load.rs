@@ -63,7 +63,7 @@ impl ServerLoad {
     ) -> Boxed {
         let (spec, workload) = (&prepared.spec, prepared.workload.generator(prepared.seed));
         let (mut rules, control) = (spec.load.clone(), prepared.load_control());
-        if prepared.system.clients() == Clients::Leader {
+        if prepared.system.properties().clients == Clients::Leader {
             rules.push(LoadRule {
                 servers: "follower".into(),
                 during: None,
@@ -92,7 +92,7 @@ impl ServerLoad {
 
     /// Returns the requests per second that go to followers which are expected to refuse them. They come on top of the spec's rate.
     pub fn follower_rate(prepared: &PreparedRun) -> u64 {
-        if prepared.system.clients() == Clients::Leader && prepared.explorer.is_none() {
+        if prepared.system.properties().clients == Clients::Leader && prepared.explorer.is_none() {
             FOLLOWER_RATE * (prepared.spec.nodes as u64).saturating_sub(1)
         } else {
             0

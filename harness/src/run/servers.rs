@@ -22,7 +22,10 @@ pub async fn wait_ready(
         if let Ok(result) = tokio::time::timeout(POLL_INTERVAL, &mut ready).await {
             return result;
         }
-        let why = system.awaited().unwrap_or_else(|| "it is not ready".into());
+        let why = system
+            .diagnostics()
+            .and_then(|diagnostics| diagnostics.awaited())
+            .unwrap_or_else(|| "it is not ready".into());
         if reported.as_ref() != Some(&why) {
             let why = text::shown::lines(&why);
             report(&format!(
@@ -43,7 +46,7 @@ pub fn require(system: &dyn System) -> Result<&dyn Servers> {
 pub fn startup_timeout(system: &dyn System) -> Duration {
     system
         .servers()
-        .map_or(DEFAULT_STARTUP_TIMEOUT, Servers::answers_within)
+        .map_or(DEFAULT_STARTUP_TIMEOUT, Servers::startup_timeout)
 }
 
 /// Returns the server process that was started on a node, unless it has been stopped since.

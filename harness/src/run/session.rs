@@ -241,8 +241,8 @@ impl Session {
         if let Some((explorer, rate)) = checked.explorer.as_ref().zip(checked.spec.failure_rate) {
             explorer.limit_repetitions(super::reproducer::repetitions(rate));
         }
-        if let (Some(operator), Some(_)) = (checked.system.operator(), &checked.explorer) {
-            operator.shorten_starts();
+        if let (Some(fast_start), Some(_)) = (checked.system.fast_start(), &checked.explorer) {
+            fast_start.shorten_starts();
         }
         // The lock keeps `gc` from removing the directory until the run has been checked.
         let (directory, _lock) = create_directory(runs, &checked.spec.name, seed)

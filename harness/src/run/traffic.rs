@@ -13,8 +13,8 @@ use results::explore::TrafficTally;
 use results::lines::{Lines, read_lines};
 use std::sync::Arc;
 use std::time::Duration;
+use systems::Call;
 use systems::System;
-use systems::internal::{self, Call};
 use tokio::task::JoinSet;
 
 const FILE: &str = "traffic.jsonl";
@@ -25,7 +25,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 
 /// Rejects a spec that names traffic which the store does not have.
 pub(super) fn check(spec: &TestSpec, system: &dyn System) -> Result<()> {
-    let known = Vec::from_iter(internal::traffic(system).iter().map(|traffic| traffic.name));
+    let known = Vec::from_iter(system.traffic_kinds().iter().map(|traffic| traffic.name));
     match spec
         .traffic
         .iter()
@@ -51,7 +51,7 @@ pub(super) fn start(
     recovering: &Recovering,
     tasks: &mut JoinSet<()>,
 ) -> Arc<Mutex<Vec<TrafficTally>>> {
-    let mut kinds = internal::traffic(prepared.system.as_ref());
+    let mut kinds = prepared.system.traffic_kinds();
     kinds.retain(|kind| prepared.spec.traffic.iter().any(|name| name == kind.name));
     let tallies = Arc::new(Mutex::new(Vec::from_iter(
         kinds.iter().map(|kind| TrafficTally::new(kind.name)),
@@ -62,7 +62,7 @@ pub(super) fn start(
         let gate = super::background::Gate::new(prepared, recovering);
         let mut rng = workloads::seed::stream(prepared.seed, &format!("traffic {number}"));
         let work = async move {
-            while let Some(operator) = system.operator() {
+            while let Some(traffic) = system.traffic() {
                 tokio::time::sleep(PAUSE).await;
                 let Some(_writing) = gate.enter() else {
                     continue;
@@ -74,7 +74,7 @@ pub(super) fn start(
                     target: Some(nodes[rng.random_range(0..nodes.len())].clone()),
                     arguments: kind.draw(|bound| rng.random_range(0..bound)),
                 };
-                let error = operator
+                let error = traffic
                     .send_traffic(&call)
                     .await
                     .err()

@@ -48,8 +48,8 @@ pub fn described(system: &dyn System) -> Option<(String, String)> {
     let path = system.servers()?.releases()?.new_program()?;
     let program = super::program::identify(&path).ok()?;
     let version = system
-        .operator()
-        .and_then(|operator| operator.version_of(&path));
+        .software()
+        .and_then(|software| software.version_of(&path));
     let version = version.map(|version| version + ", ").unwrap_or_default();
     Some((
         "new release".into(),

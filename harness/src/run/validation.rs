@@ -17,8 +17,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use systems::System;
 use systems::described::{Described, Description};
-use systems::{System, internal};
 use testbed::disk::NO_DISKS;
 use testbed::doctor::EnvironmentKind;
 use testbed::environments;
@@ -172,10 +172,10 @@ pub(crate) fn validate(mut spec: TestSpec, binary: Option<PathBuf>) -> Result<Va
             Some(description)
                 if is_in_registry(description) && IS_PLANNING.load(Ordering::Relaxed) =>
             {
-                Described::uninstalled_with(description, &options.settings)
+                Described::uninstalled(description, &options.settings)
                     .map(|system| Arc::new(system) as _)
             }
-            Some(description) => Described::at(description, options, environment_kind.is_remote())
+            Some(description) => Described::new(description, options, environment_kind.is_remote())
                 .map(|system| Arc::new(system) as _),
             None => systems::by_name(&spec.system, options),
         };
@@ -204,20 +204,20 @@ pub(crate) fn validate(mut spec: TestSpec, binary: Option<PathBuf>) -> Result<Va
     spec.adapt_to(described)?;
     if described.is_some_and(Description::is_library)
         && spec.nodes != 1
-        && internal::writers(system.as_ref()) != internal::Writers::Concurrent
+        && system.bucket_writers() != systems::Writers::Concurrent
     {
         return Err(Failure::usage(format!(
             "nodes: {} is a library, so it runs on one node; pass --nodes 1",
             system.name()
         )));
     }
-    if internal::bucket_use(system.as_ref()).is_some() && environment_kind.is_remote() {
+    if system.bucket_use().is_some() && environment_kind.is_remote() {
         return Err(Failure::usage(format!(
             "env: {} uses the run's bucket, which only nodes on this machine can reach",
             system.name()
         )));
     }
-    if system.shares_folder() && environment_kind.is_remote() {
+    if system.properties().uses_shared_dir && environment_kind.is_remote() {
         return Err(Failure::usage(format!(
             "env: {} uses {{shared}}, a directory that only nodes on this machine can share",
             system.name()
@@ -262,7 +262,7 @@ pub(crate) fn validate(mut spec: TestSpec, binary: Option<PathBuf>) -> Result<Va
         (kinds, missing) = nemesis::available(&kinds, &capabilities, system.as_ref());
         let has_indexes = system
             .monitor()
-            .is_some_and(|monitor| monitor.tells_log_start());
+            .is_some_and(|monitor| monitor.reports_log_start());
         if kinds.contains(&Kind::Lag) && !has_indexes {
             kinds.retain(|kind| *kind != Kind::Lag);
             missing.push(format!(
@@ -354,7 +354,7 @@ fn check_scheduled_settings(
 
 /// Returns an explanation if the write rate is too low for `lag` to leave a follower behind the start of the log.
 fn why_lag_is_unavailable(spec: &TestSpec, system: &dyn System) -> Option<String> {
-    let retained = system.monitor()?.entries_kept()?;
+    let retained = system.monitor()?.retained_entries()?;
     // About half of the operations write.
     let writes = spec.rate / 2 + spec.background.as_ref().map_or(0, |writes| writes.rate);
     let seconds = retained / writes.max(1);

@@ -25,7 +25,7 @@ const WARM_UP_TIMEOUT: Duration = Duration::from_secs(15);
 pub async fn run(prepared: &PreparedRun) {
     let system = &prepared.system;
     let op = operations().into_iter().find(|op| system.supports(op));
-    let Some(op) = op.filter(|_| system.clients_are_programs()) else {
+    let Some(op) = op.filter(|_| system.properties().clients_are_programs) else {
         return;
     };
     let nodes = prepared.nodes();
@@ -35,7 +35,7 @@ pub async fn run(prepared: &PreparedRun) {
         let client = system.connect(&nodes[number % nodes.len()]).await;
         clients.extend(client);
     }
-    let deadline = MIN_REQUEST_TIMEOUT.max(2 * system.late_after());
+    let deadline = MIN_REQUEST_TIMEOUT.max(2 * system.properties().slow_response_threshold);
     let end = Instant::now() + WARM_UP_TIMEOUT;
     while !all_respond(&mut clients, &op, deadline).await && Instant::now() < end {
         tokio::time::sleep(PAUSE).await;

@@ -48,7 +48,7 @@ impl Watchers {
                     .boxed(),
             );
         }
-        let recent = Recent::late_after(prepared.system.late_after());
+        let recent = Recent::late_after(prepared.system.properties().slow_response_threshold);
         let mut writers = tokio::task::JoinSet::new();
         let (heals, healed) = mpsc::unbounded_channel();
         // A scenario decides which requests a server gets, and when.

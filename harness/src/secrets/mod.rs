@@ -74,7 +74,7 @@ impl TestSpec {
         names.for_each(|name| secrets::keep_public(name));
         if let Some(description) = description {
             secrets::keep_public(&description.system);
-            secrets::keep_public(&description.folder.to_string_lossy());
+            secrets::keep_public(&description.directory.to_string_lossy());
             description
                 .settings
                 .keys()

@@ -1,7 +1,6 @@
 //! Tests that the table in `docs/spec.md` lists every field, with the default and the bounds that the code uses.
 
 use super::TestSpec;
-use super::renamed::RENAMED;
 use serde_yaml::Value;
 
 const DOCUMENT: &str = include_str!("../../../docs/spec.md");
@@ -55,10 +54,7 @@ fn the_document_has_every_field_of_a_spec_and_no_other() {
 fn the_documented_defaults_are_those_of_the_code() {
     let defaults = serde_yaml::to_value(TestSpec::default()).unwrap();
     for Row { field, default, .. } in rows() {
-        let expected = match (
-            field.as_str(),
-            defaults.get(RENAMED.former(&field).unwrap_or(&field)),
-        ) {
+        let expected = match (field.as_str(), defaults.get(&field)) {
             (_, Some(value)) => format_value(value),
             ("overlap", None) => "1".into(),
             ("filesystem", None) => "ordered".into(),

@@ -56,7 +56,7 @@ pub(crate) fn copy_description(
     let named = named_files(description, &settings);
     let (installed, adjacent): (Vec<_>, Vec<_>) =
         named.into_iter().partition(|path| path.is_absolute());
-    let directory = description.folder.canonicalize().unwrap_or_default();
+    let directory = description.directory.canonicalize().unwrap_or_default();
     let mut local_files: Vec<PathBuf> =
         adjacent.iter().map(|path| join(&directory, path)).collect();
     add_imports(&mut local_files);
@@ -73,7 +73,7 @@ pub(crate) fn copy_description(
     let source = description.source();
     let image = source
         .as_ref()
-        .and_then(|source| source.path()?.strip_prefix(&description.folder).ok());
+        .and_then(|source| source.path()?.strip_prefix(&description.directory).ok());
     let image = image.map(|path| join(&directory, path));
     let root = directory.ancestors().find(|root| {
         local_files

@@ -1,17 +1,8 @@
-//! The former names of spec fields.
-//!
-//! Both names are accepted. The former one is still written, because programs read it in `spec.yaml` and in JSON output.
+//! The former names of spec fields, which users' files and stored specs may still have. They are read, but never written.
 
 use serde_yaml::{Mapping, Value};
-use text::yaml::Renamed;
 
-pub(crate) const RENAMED: Renamed = Renamed::new(&[
-    ("maintenance", "upkeep"),
-    ("fault_time_scale", "stretch"),
-    ("quiet_period", "quiet"),
-    ("sector_bytes", "piece"),
-    ("snapshot_percent", "image_percent"),
-]);
+pub(crate) use results::migrate::RENAMED_SPEC_FIELDS as RENAMED;
 
 /// Sets a field of a spec, and removes any value that it has under its other name.
 pub(crate) fn replace_field(fields: &mut Mapping, name: Value, value: Value) {
@@ -31,14 +22,14 @@ mod tests {
         variant: torn, target: one, start_ms: 1, duration_ms: 1, piece: 4096, when: {image_percent: 50}}]}";
 
     #[test]
-    fn both_names_give_the_same_spec_and_the_former_one_is_written() {
+    fn both_names_give_the_same_spec_and_the_current_one_is_written() {
         let spec = TestSpec::parse(CURRENT, "a.yaml").unwrap();
         assert_eq!(spec, TestSpec::parse(FORMER, "a.yaml").unwrap());
         let written = serde_json::to_value(spec).unwrap();
         for (field, expected) in [
-            ("/upkeep", "true"),
-            ("/stretch", "3"),
-            ("/quiet", "\"7s\""),
+            ("/maintenance", "true"),
+            ("/fault_time_scale", "3"),
+            ("/quiet_period", "\"7s\""),
             ("/schedule/0/sector_bytes", "4096"),
             ("/schedule/0/when/snapshot_percent", "50"),
         ] {

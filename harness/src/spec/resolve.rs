@@ -212,7 +212,7 @@ mod tests {
     #[test]
     fn a_file_overrides_the_store_even_with_a_built_in_default_or_a_former_name() {
         let spec = read(
-            "{system: kafka, nodes: 5, stretch: 1, workloads: [register, ledger]}",
+            "{system: kafka, nodes: 5, fault_time_scale: 1, workloads: [register, ledger]}",
             None,
         );
         assert_eq!(

@@ -14,7 +14,7 @@ impl TestSpec {
     /// processes.
     pub(crate) fn adapt_to(&mut self, description: Option<&Description>) -> Result<()> {
         if let Some(slow_threshold) =
-            description.and_then(|description| description.server.late_after)
+            description.and_then(|description| description.server.slow_response_threshold)
         {
             // Each persistent connection carries one probe at a time. More frequent probes would queue up and all be
             // late.

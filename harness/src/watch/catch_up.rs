@@ -38,7 +38,7 @@ impl<'a> Marker<'a> {
         every: Duration,
     ) -> Option<Self> {
         let (write, read) = requests.catch_up_marker(number.into())?;
-        system.supports_own(&read).then_some(Self {
+        system.supports_local_read(&read).then_some(Self {
             system,
             number,
             write,
@@ -70,7 +70,7 @@ impl<'a> Marker<'a> {
                 client = self.system.connect(node).await.ok();
             }
             if let Some(client) = &mut client {
-                if number_in(&client.read_own(&self.read, self.timeout()).await)
+                if number_in(&client.read_local(&self.read, self.timeout()).await)
                     >= Some(self.number.into())
                 {
                     return;
@@ -83,7 +83,7 @@ impl<'a> Marker<'a> {
     }
 
     fn timeout(&self) -> Duration {
-        MIN_TIMEOUT.max(2 * self.system.late_after())
+        MIN_TIMEOUT.max(2 * self.system.properties().slow_response_threshold)
     }
 
     async fn pause(&self, start: Instant) {

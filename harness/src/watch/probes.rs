@@ -137,7 +137,7 @@ impl Prober {
             Connection::Kept => PERSISTENT_TIMEOUT,
             Connection::New => NEW_CONNECTION_TIMEOUT,
         };
-        let timeout = min_timeout.max(2 * self.system.late_after());
+        let timeout = min_timeout.max(2 * self.system.properties().slow_response_threshold);
         let sent = self.clock.now();
         let outcome = client.invoke(op, timeout).await;
         let done = self.clock.now();

@@ -48,7 +48,7 @@ impl WriteProber {
     /// Probes until `stop`, and then waits for the writes in flight.
     pub async fn run(self, stop: watch::Receiver<bool>) {
         let (every, start) = (self.every.as_nanos() as u64, self.clock.now());
-        let resend_after = if self.system.clients_are_programs() {
+        let resend_after = if self.system.properties().clients_are_programs {
             PROGRAM_RESEND_AFTER
         } else {
             0
@@ -120,7 +120,10 @@ impl WriteProber {
         let op = self.requests.write(2 * self.nodes.len() + position, count);
         let sent = self.clock.now();
         let error = match client
-            .invoke(&op, MIN_TIMEOUT.max(2 * self.system.late_after()))
+            .invoke(
+                &op,
+                MIN_TIMEOUT.max(2 * self.system.properties().slow_response_threshold),
+            )
             .await
         {
             Outcome::Ok(_) => None,

@@ -37,7 +37,7 @@ fn commits_are_built_in_a_clone_and_one_that_does_not_build_is_skipped() {
         git(&["commit", "-m", &format!("change {n}")]);
     }
     let uncommitted = sandbox.write("store", "not committed");
-    sandbox.write("t.yaml", "{nodes: 1, nemesis: [], workloads: [ledger], time: 1s, quiet: 0s, rate: 100, clients: 2, min_ops: 1, prefill: 0B}");
+    sandbox.write("t.yaml", "{nodes: 1, nemesis: [], workloads: [ledger], time: 1s, quiet_period: 0s, rate: 100, clients: 2, min_ops: 1, prefill: 0B}");
     let build = "! grep 'no build' store && cp store \"$SHAKEDOWN_PROGRAM\"";
     let bisect = |good, bad| {
         sandbox.run(&[
@@ -89,7 +89,7 @@ fn stale_reads_in_one_run_of_five_are_traced_to_the_first_of_eight_programs_that
     for name in names {
         program(&sandbox, name, if name < "5" { "" } else { bad });
     }
-    sandbox.write("t.yaml", "{nodes: 3, nemesis: [], workloads: [register], time: 2s, quiet: 0s, rate: 400, min_ops: 10, prefill: 0B, settings: {reads: linearizable}}");
+    sandbox.write("t.yaml", "{nodes: 3, nemesis: [], workloads: [register], time: 2s, quiet_period: 0s, rate: 400, min_ops: 10, prefill: 0B, settings: {reads: linearizable}}");
     let args = [
         "bisect",
         "--test",

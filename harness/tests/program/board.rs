@@ -28,7 +28,7 @@ fn a_known_bug_is_counted_and_its_evidence_shows_it_without_the_harness() {
     let sandbox = Sandbox::new();
     let suite = format!(
         "name: known
-defaults: {{nodes: 2, time: 3s, quiet: 0s, rate: 100, clients: 4, prefill: 0B, min_ops: 10, nemesis: [], probe_every: 500ms}}
+defaults: {{nodes: 2, time: 3s, quiet_period: 0s, rate: 100, clients: 4, prefill: 0B, min_ops: 10, nemesis: [], probe_every: 500ms}}
 tests:
   - name: stale
     bug: old reads
@@ -154,7 +154,7 @@ fn watchers_of_etcd_and_redis_get_every_event() {
         }
         let _permit = cluster_permit();
         let sandbox = Sandbox::new();
-        sandbox.write("t.yaml", "{nodes: 1, time: 2s, quiet: 0s, rate: 100, clients: 4, prefill: 0B, min_ops: 5, nemesis: []}");
+        sandbox.write("t.yaml", "{nodes: 1, time: 2s, quiet_period: 0s, rate: 100, clients: 4, prefill: 0B, min_ops: 5, nemesis: []}");
         run(&sandbox, &format!("test t.yaml --system {test}"), 0);
         assert!(sandbox.results()["checks"]["watch"]["events"].as_u64() > Some(2));
     }

@@ -29,8 +29,8 @@ pub fn with_etcd() -> Option<Sandbox> {
     assert_eq!(code, 0, "{errors}");
     let extra = "defaults: {prefill: 16KiB, status_every: 500ms, probe_every: 200ms}
 server:
-  late-after: 2s
-  answers-within: 60s
+  slow-response-threshold: 2s
+  startup-timeout: 60s
   version: [server, --version]
   helpers: {look: [cat, /starts]}
 ";
@@ -101,7 +101,7 @@ fn services_that_differ_keep_their_names_commands_and_shared_volume() {
     assert_eq!(code, 0, "{errors}");
     sh(
         &sandbox,
-        "sed -i 's/^server:/&\\n  answers-within: 60s/' fixed.yaml",
+        "sed -i 's/^server:/&\\n  startup-timeout: 60s/' fixed.yaml",
     );
     let (code, output, errors) = sandbox.run(&["system", "try", "fixed.yaml"]);
     assert_eq!(code, 0, "{output}{errors}");

@@ -134,7 +134,7 @@ fn one_node_is_hit_when_several_reach_the_point_unless_the_target_is_all() {
         at("power-loss", "all", 2000, point),
     ];
     let spec = format!(
-        "{{nodes: 3, time: 4s, rate: 50, clients: 3, min_ops: 5, quiet: 0s, prefill: 0B, schedule: [{}]}}",
+        "{{nodes: 3, time: 4s, rate: 50, clients: 3, min_ops: 5, quiet_period: 0s, prefill: 0B, schedule: [{}]}}",
         faults.join(", ")
     );
     let Some(run) = Run::new(&spec, &[], VALID) else {

@@ -19,7 +19,7 @@ pub const DISK_ERROR: &str =
 
 /// Returns a spec for a toy store with one server.
 pub fn spec(settings: &str, faults: &[&str]) -> String {
-    let load = "nodes: 1, workloads: [ledger], time: 4s, rate: 40, clients: 2, min_ops: 5, quiet: 0s, prefill: 0B";
+    let load = "nodes: 1, workloads: [ledger], time: 4s, rate: 40, clients: 2, min_ops: 5, quiet_period: 0s, prefill: 0B";
     let schedule = faults.join(", ");
     // A retried sync drops just one write. It must be the workload's, because probe writes are not checked.
     let probe_every = if settings.contains("fsync: retry") {

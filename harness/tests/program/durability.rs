@@ -70,7 +70,7 @@ fn a_loss_that_no_list_shows_is_unknown() {
 /// Explores the toy library until it fails. Its bound is generous unless the bug is about it, since the machine may be busy.
 fn assert_found(bug: &str, bound: &str, expected: &str) {
     let command = format!(
-        "explore --for 8m --jobs 2 --fail-fast --no-reduce --set bug={bug} --set bound={bound}"
+        "explore --for 8m --jobs 2 --fail-fast --no-shrink --set bug={bug} --set bound={bound}"
     );
     if let Some(summary) = run(&store("lossy.yaml"), &command, INVALID) {
         let findings = summary["findings"].to_string().to_lowercase();

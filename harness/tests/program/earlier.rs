@@ -248,7 +248,9 @@ pub fn assert_preserved(before: &Value, after: &Value, path: &str) {
                 } else if name == "rows" {
                     assert_metrics_preserved(value, &after[name], path);
                 } else if name != "sentence" || before.get("groups").is_none() {
-                    assert_preserved(value, &after[name], &format!("{path}.{name}"));
+                    let current = results::migrate::RENAMED_SPEC_FIELDS.current(name);
+                    let after = after.get(name).unwrap_or(&after[current]);
+                    assert_preserved(value, after, &format!("{path}.{name}"));
                 }
             }
         }

@@ -218,7 +218,7 @@ fn a_finding_is_packed_as_evidence_and_fails_its_suite_run() {
     let (_permit, root) = (cluster_permit(), sandbox.dir.path());
     let system = store("checkpointer.yaml");
     // A second job could meet the bug at the same time, at another point.
-    let flags = "--set mistake=index-apart --seed 1 --for 3m --fail-fast --no-reduce --jobs 1";
+    let flags = "--set mistake=index-apart --seed 1 --for 3m --fail-fast --no-shrink --jobs 1";
     let mut args = vec!["explore", "--system", &system];
     args.extend(flags.split(' '));
     run(&sandbox, &args, 1);

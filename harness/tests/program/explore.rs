@@ -69,7 +69,7 @@ fn run(sandbox: &Sandbox, args: &[&str], verdict: i32) -> Value {
 
 #[test]
 fn a_failure_that_overload_has_excused_is_repeated_alone_and_that_result_stands() {
-    let Some(explored) = Explored::new("checkpointer", "--for 6s --no-reduce", VALID) else {
+    let Some(explored) = Explored::new("checkpointer", "--for 6s --no-shrink", VALID) else {
         return;
     };
     let (_permit, directory) = (cluster_permit(), explored.directory());
@@ -139,7 +139,7 @@ fn a_logged_panic_ends_its_round_although_the_server_recovers() {
         &(panic.to_owned() + &read("checkpointer.py")),
     );
     sandbox.write("store.yaml", &read("checkpointer.yaml"));
-    let args = "explore --system store.yaml --json --fail-fast --no-reduce --jobs 1 --seed 1";
+    let args = "explore --system store.yaml --json --fail-fast --no-shrink --jobs 1 --seed 1";
     let summary = run(&sandbox, &Vec::from_iter(args.split(' ')), INVALID);
     assert_eq!(summary["findings"][0]["symptom"], "crash");
     // A whole round has several times as many.

@@ -111,7 +111,7 @@ for request in map(json.loads, sys.stdin):
 system: a
 port: 8080
 server: {start: [python3, -m, http.server, '8080', --bind, '{addr}']}
-client: {program: [python3, store.py], operations: [read, write, cas], parallel: 200, stamps: true}";
+client: {program: [python3, store.py], operations: [read, write, cas], parallel: 200, timestamps: true}";
     sandbox.write("a.yaml", description);
     // The store tolerates 30 s of clock skew.
     for (jump, expected) in [("half-second-behind", 0), ("minute-behind", 1)] {

@@ -42,7 +42,7 @@ fn a_schedule_holds_a_thread_in_the_window_of_a_race() {
         };
         // A hold shows the race only if the next operation on its key is a read, which about every second one is.
         let holds = Vec::from_iter((2..32).map(|number| hold(200 * number))).join(", ");
-        sandbox.write("spec.yaml", &format!("{{system: threads.yaml, nodes: 1, time: 7s, quiet: 0s, workloads: [register], prefill: 0B, nemesis: [], schedule: [{holds}]}}"));
+        sandbox.write("spec.yaml", &format!("{{system: threads.yaml, nodes: 1, time: 7s, quiet_period: 0s, workloads: [register], prefill: 0B, nemesis: [], schedule: [{holds}]}}"));
     };
     schedule(WINDOW);
     // The holds of one run are not independent, and all of them may miss.
@@ -86,7 +86,7 @@ fn slow_each_race_is_found() {
     ] {
         run(
             &sandbox,
-            &format!("{EXPLORE} --for 3m --fail-fast --no-reduce --set mistake={mistake}"),
+            &format!("{EXPLORE} --for 3m --fail-fast --no-shrink --set mistake={mistake}"),
             INVALID,
         );
     }
@@ -98,7 +98,7 @@ fn the_limits_of_the_tracer_are_named_when_a_server_meets_them() {
     let _permit = cluster_permit();
     // That function runs only once, before the load.
     let hold = "{kind: disk-slow, target: n1, start_ms: 100, duration_ms: 50, when: {file: 'before call threads::main', within_ms: 200}}";
-    sandbox.write("spec.yaml", &format!("{{system: threads.yaml, nodes: 1, time: 1s, quiet: 0s, workloads: [register], prefill: 0B, nemesis: [], schedule: [{hold}]}}"));
+    sandbox.write("spec.yaml", &format!("{{system: threads.yaml, nodes: 1, time: 1s, quiet_period: 0s, workloads: [register], prefill: 0B, nemesis: [], schedule: [{hold}]}}"));
     assert!(run(&sandbox, "test spec.yaml", 2).contains("in a forked child"));
 
     sandbox.write("exits.c", "int main(void) { return 1; }");

@@ -10,10 +10,10 @@ fn only_unprotected_runs_are_removed_and_only_with_delete() {
     let sandbox = Sandbox::new();
     let spec = sandbox.write(
         "quick.yaml",
-        "{name: quick, system: \"null\", nemesis: [], time: 1s, quiet: 0s, rate: 200, min_ops: 10, prefill: 0B}",
+        "{name: quick, system: \"null\", nemesis: [], time: 1s, quiet_period: 0s, rate: 200, min_ops: 10, prefill: 0B}",
     );
     let (code, _, stderr) =
-        sandbox.run(&["test", spec.to_str().unwrap(), "--count", "3", "--quiet"]);
+        sandbox.run(&["test", spec.to_str().unwrap(), "--repeats", "3", "--quiet"]);
     assert_eq!(code, 0, "{stderr}");
     sandbox.write("runs/quick/notes.txt", "mine");
     let runs = || {

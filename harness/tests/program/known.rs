@@ -278,7 +278,7 @@ fn a_file_for_another_store_is_pointed_out() {
 #[test]
 fn a_spec_that_has_never_reproduced_its_finding_cannot_pass() {
     let sandbox = Sandbox::new();
-    let spec = "{system: 'null', nemesis: [], time: 1s, quiet: 0s, min_ops: 10, prefill: 0B, failure_rate: {failed: 0, repetitions: 5}}";
+    let spec = "{system: 'null', nemesis: [], time: 1s, quiet_period: 0s, min_ops: 10, prefill: 0B, failure_rate: {failed: 0, repetitions: 5}}";
     sandbox.write("finding.yaml", spec);
     assert!(run(&sandbox, "test finding.yaml", UNKNOWN).contains("never reproduced"));
 }

@@ -7,14 +7,14 @@ use std::collections::BTreeSet;
 const SUITE: &str = "
 name: quick
 seed: 1
-defaults: {system: \"null\", nemesis: [], time: 1s, quiet: 0s, rate: 200, min_ops: 10, prefill: 0B}
+defaults: {system: \"null\", nemesis: [], time: 1s, quiet_period: 0s, rate: 200, min_ops: 10, prefill: 0B}
 tests: [{name: a}, {name: b}, {name: c, min_ops: 100000}]
 ";
 
 const SWEEP: &str = "
 name: quick
 seed: 7
-base: {system: \"null\", quiet: 0s, rate: 200, min_ops: 10, prefill: 0B}
+base: {system: \"null\", quiet_period: 0s, rate: 200, min_ops: 10, prefill: 0B}
 vary: {clients: [1, 2, 3]}
 scenarios: []
 controls: 1

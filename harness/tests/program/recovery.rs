@@ -44,7 +44,7 @@ fn run_edited(
     let read = |name| std::fs::read_to_string(store(name)).unwrap();
     sandbox.write("replica.py", &read("replica.py"));
     sandbox.write("replica.yaml", &edit(read("replica.yaml")));
-    let load = "nodes: 3, workloads: [ledger], time: 10s, rate: 30, clients: 3, min_ops: 5, quiet: 0s, prefill: 0B";
+    let load = "nodes: 3, workloads: [ledger], time: 10s, rate: 30, clients: 3, min_ops: 5, quiet_period: 0s, prefill: 0B";
     let (observers, schedule) = (
         "probe_every: 200ms, status_every: 100ms, deadline: 5s",
         faults.join(", "),

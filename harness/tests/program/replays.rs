@@ -73,7 +73,7 @@ fn crash_point(mistake: &str, kind: &str, point: &str) -> Pack {
     let fault = |second: u64| json!({"kind": kind, "target": "one", "start_ms": 1000 * second, "duration_ms": 0, "pause_ms": 300, "when": {"file": point}});
     let spec = json!({
         "system": store("checkpointer.yaml"), "settings": {"mistake": mistake, "snapshot.every": 100}, "nodes": 1,
-        "workloads": ["ledger"], "rate": 200, "prefill": "0B", "min_ops": 10, "time": "6s", "quiet": "1s", "fail_fast": true,
+        "workloads": ["ledger"], "rate": 200, "prefill": "0B", "min_ops": 10, "time": "6s", "quiet_period": "1s", "fail_fast": true,
         "schedule": Vec::from_iter((1..=5).map(fault)),
     });
     Pack::from_spec(Sandbox::new(), &spec)
@@ -174,7 +174,7 @@ fn slow_the_script_holds_a_thread_at_a_function() {
     let kill = |second: u64| json!({"kind": "kill", "target": "n1", "start_ms": 1000 * second, "duration_ms": 0, "when": when});
     let spec = json!({
         "system": "threads.yaml", "settings": {"mistake": "index-apart"}, "nodes": 1, "workloads": ["ledger"], "prefill": "0B",
-        "time": "6s", "quiet": "0s", "schedule": Vec::from_iter((1..=4).map(kill)),
+        "time": "6s", "quiet_period": "0s", "schedule": Vec::from_iter((1..=4).map(kill)),
     });
     let pack = Pack::from_spec(sandbox, &spec);
     pack.assert_shows("2 times, although it was appended once");

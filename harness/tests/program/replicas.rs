@@ -13,9 +13,9 @@ const SHORT: &str = "--nodes 3 --nemesis none --workload ledger --min-ops 1 --qu
 fn copies(mode: &str) -> Sandbox {
     let sandbox = Sandbox::new();
     sandbox.write("copies.py", include_str!("../stores/copies.py"));
-    let server = "start: [python3, -m, http.server, '8080', --bind, '{addr}'], answers-within: 2s";
+    let server = "start: [python3, -m, http.server, '8080', --bind, '{addr}'], startup-timeout: 2s";
     let client = format!(
-        "program: [python3, copies.py, {mode}], operations: [append, list], own: [list], parallel: 200"
+        "program: [python3, copies.py, {mode}], operations: [append, list], local-reads: [list], parallel: 200"
     );
     sandbox.write(
         "a.yaml",

@@ -56,7 +56,7 @@ fn a_correct_store_survives_a_hand_over_of_five_nodes_and_the_run_can_be_repeate
 fn a_users_scenario_exposes_a_missing_sync_and_its_finding_fails_again() {
     let Some(sandbox) = sandbox() else { return };
     sandbox.write("own.yaml", LEADER_WITNESS);
-    let command = "explore --scenario own.yaml --only own --no-reduce --for 2m";
+    let command = "explore --scenario own.yaml --only own --no-shrink --for 2m";
     let summary = run_with(&sandbox, "leader-append-not-synced", command, INVALID);
     let finding = &summary["findings"][0];
     assert_eq!(finding["scenario"], "own", "{finding}");
@@ -201,7 +201,7 @@ fn slow_a_declared_loss_hides_no_mistake_that_does_not_concern_syncing() {
         ("late-request", "append-always-truncates"),
     ] {
         let command =
-            format!("explore --only {scenario} --no-reduce --for 3m --set may-lose=unsynced");
+            format!("explore --only {scenario} --no-shrink --for 3m --set may-lose=unsynced");
         run_with(&sandbox, mistake, &command, INVALID);
     }
 }
@@ -224,7 +224,7 @@ fn slow_each_scenario_exposes_its_mistake() {
         ("contested-election", "vote-not-stored"),
         ("short-lived-leaders", "earlier-term-committed"),
     ] {
-        let command = format!("explore --only {scenario} --no-reduce --for 3m");
+        let command = format!("explore --only {scenario} --no-shrink --for 3m");
         run_with(&sandbox, mistake, &command, INVALID);
     }
 }

@@ -27,7 +27,7 @@ pub fn sandbox(sections: &str) -> Option<Sandbox> {
 pub fn run(sandbox: &Sandbox, schedule: &str, flags: &str, code: i32) -> Value {
     let spec = format!(
         "{{system: shipper.yaml, nodes: 3, time: 5s, rate: 40, clients: 3, min_ops: 10, prefill: 0B, probe_every: 100ms, \
-         quiet: 0s, nemesis: [], schedule: [{schedule}]}}"
+         quiet_period: 0s, nemesis: [], schedule: [{schedule}]}}"
     );
     sandbox.write("spec.yaml", &spec);
     crate::blame::run_expecting(

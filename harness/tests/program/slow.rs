@@ -15,7 +15,7 @@ fn scheduled(sandbox: &Sandbox, faults: &[(&str, &str)]) -> (i32, String) {
         format!("{{kind: {kind}, target: {target}, start_ms: {second}000, duration_ms: 500, pause_ms: 100}}")
     });
     let faults = Vec::from_iter(faults).join(", ");
-    let load = "nodes: 2, time: 5s, rate: 20, min_ops: 5, quiet: 0s, prefill: 0B";
+    let load = "nodes: 2, time: 5s, rate: 20, min_ops: 5, quiet_period: 0s, prefill: 0B";
     sandbox.write("spec.yaml", &format!("{{{load}, schedule: [{faults}]}}"));
     let (code, stdout, stderr) = sandbox.run(&["test", "spec.yaml", "--system", SLOW]);
     (code, stdout + &stderr)
@@ -89,13 +89,17 @@ fn impossible_faults_and_descriptions_are_rejected_before_the_run() {
     }
     for (server, more, why) in [
         ("status: {command: [a]}", "", "too often"),
-        ("form: {client: [a]}", "", "needs a client program"),
+        ("bootstrap: {client: [a]}", "", "needs a client program"),
         (
             "ready: {command: [a], ok: {text: b}}",
             "",
             "exits with code 0",
         ),
-        ("late-after: 5m", "", "server.slow-response-threshold"),
+        (
+            "slow-response-threshold: 5m",
+            "",
+            "server.slow-response-threshold",
+        ),
         ("", "defaults: {raet: 5}", "defaults.raet"),
     ] {
         let text = format!(

@@ -210,7 +210,7 @@ fn break_etcd(command: &[&str]) {
             "etcd.yaml",
             &[(step, value.clone()), ("backup.timeout", json!("10s"))],
         );
-        let load = "nodes: 3, time: 7s, rate: 40, clients: 3, min_ops: 10, prefill: 0B, quiet: 0s, maintenance: true";
+        let load = "nodes: 3, time: 7s, rate: 40, clients: 3, min_ops: 10, prefill: 0B, quiet_period: 0s, maintenance: true";
         sandbox.write(
             "spec.yaml",
             &format!("{{system: etcd.yaml, {load}, nemesis: [], schedule: [{schedule}]}}"),

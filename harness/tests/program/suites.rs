@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 const QUICK: &str = "
 name: quick
 seed: 1
-defaults: {system: \"null\", nemesis: [], time: 1s, quiet: 0s, rate: 200, min_ops: 10, prefill: 0B}
+defaults: {system: \"null\", nemesis: [], time: 1s, quiet_period: 0s, rate: 200, min_ops: 10, prefill: 0B}
 tests:
   - {name: a, repeats: 2}
   - {name: b, workloads: [register]}
@@ -356,7 +356,7 @@ defaults:
   nodes: 3
   nemesis: [partition]
   time: 10s
-  quiet: 1s
+  quiet_period: 1s
   rate: 400
   prefill: 0B
   min_ops: 100
@@ -420,7 +420,7 @@ fn tests_that_measure_no_time_run_side_by_side() {
         return crate::tools::skip_unavailable(&why_not);
     }
     let defaults =
-        "{nodes: 3, nemesis: [], time: 3s, rate: 50, min_ops: 10, quiet: 0s, prefill: 0B}";
+        "{nodes: 3, nemesis: [], time: 3s, rate: 50, min_ops: 10, quiet_period: 0s, prefill: 0B}";
     let tests = "[{name: a, expect: {rpo.lost: 0}}, {name: b}, {name: timed, expect: {availability.served: '> 0'}}]";
     sandbox.write(
         "s.yaml",

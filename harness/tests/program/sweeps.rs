@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 /// Returns the spec of a sweep with four runs of one second each and no servers.
 fn quick_spec() -> String {
-    let base = "base: {system: \"null\", quiet: 0s, rate: 200, min_ops: 10, prefill: 0B}";
+    let base = "base: {system: \"null\", quiet_period: 0s, rate: 200, min_ops: 10, prefill: 0B}";
     let grid = "vary: {clients: [1, 2]}\nscenarios: []\ncontrols: 2\ncontrol_time: 1s";
     format!("name: quick\nseed: 7\n{base}\n{grid}\n")
 }

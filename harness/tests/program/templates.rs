@@ -81,7 +81,7 @@ fn a_cluster_that_cannot_carry_the_load_is_reported_before_the_load() {
         return;
     }
     let (_permit, sandbox) = (cluster_permit(), with_client("python"));
-    sandbox.write("spec.yaml", "{system: db.yaml, nodes: 1, clients: 8, prefill: 0B, nemesis: [pause], time: 8s, quiet: 0s, probe_every: 1s, seed: 1, settings: {sync: never}}");
+    sandbox.write("spec.yaml", "{system: db.yaml, nodes: 1, clients: 8, prefill: 0B, nemesis: [pause], time: 8s, quiet_period: 0s, probe_every: 1s, seed: 1, settings: {sync: never}}");
     let (_, stdout, stderr) = sandbox.run(&["test", "spec.yaml"]);
     let (before, _) = stderr.split_once(" planned").expect(&stderr);
     for output in [before, &stdout] {
@@ -160,7 +160,7 @@ fn an_alarm_fails_every_run_and_a_caught_error_only_one_with_strict_logs() {
         sandbox.write(
             "spec.yaml",
             &format!(
-                "{{system: db.yaml, nodes: 1, rate: 20, nemesis: [], time: 2s, quiet: 0s, strict_logs: {is_strict}, ignored_errors: [{ignored}]}}"
+                "{{system: db.yaml, nodes: 1, rate: 20, nemesis: [], time: 2s, quiet_period: 0s, strict_logs: {is_strict}, ignored_errors: [{ignored}]}}"
             ),
         );
         let (_, stdout, stderr) = sandbox.run(&["test", "spec.yaml", "--json"]);

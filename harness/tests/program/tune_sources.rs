@@ -144,7 +144,7 @@ fn slow_no_maintenance_changes_the_users_data() {
     sandbox.write("planted.py", &read("planted.py"));
     sandbox.write("planted.yaml", &(read("planted.yaml") + "tuning: {}\n"));
     write(&sandbox, "data/log", b"[\"key\", \"value\"]\n");
-    let maintenance_log = sandbox.dir.path().join("upkeep.txt");
+    let maintenance_log = sandbox.dir.path().join("maintenance.txt");
     let set = format!("told={}", maintenance_log.display());
     let flags = "--nodes 1 --vary every --values 100 --set".split(' ');
     let args = Vec::from_iter(

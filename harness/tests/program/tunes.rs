@@ -49,7 +49,7 @@ fn slow_a_killed_tuning_resumes_and_finds_the_setting_that_matters() {
     }
     let _permit = cluster_permit();
     let sandbox = Sandbox::on_disk();
-    let maintenance_log = sandbox.dir.path().join("upkeep.txt");
+    let maintenance_log = sandbox.dir.path().join("maintenance.txt");
     let set = format!("told={}", maintenance_log.display());
     let flags = "tune --env loopback --nodes 1 --rto 20s --vary every --values 5000 --prefill 64KiB --for 3m";
     let args = Vec::from_iter(flags.split(' ').chain(["--system", PLANTED, "--set", &set]));

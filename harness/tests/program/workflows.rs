@@ -12,7 +12,7 @@ use std::process::Command;
 
 /// A suite whose first test always misses its threshold.
 const SUITE: &str = "{name: mine, tests: [{name: a, expect: {throughput.ok: '> 9000/s, no regression'}}, {name: b}],
-    defaults: {system: 'null', nemesis: [], time: 1s, quiet: 0s, rate: 200, min_ops: 10, prefill: 0B}}";
+    defaults: {system: 'null', nemesis: [], time: 1s, quiet_period: 0s, rate: 200, min_ops: 10, prefill: 0B}}";
 /// A suite with one exploration, which finds a bug.
 const EXPLORATION: &str =
     "{name: mine, shrink: 0s, tests: [{name: toy, explore: 20s, spread: true, only: [before-sync],

@@ -29,7 +29,7 @@ server:
   # -I and -S skip the site packages, which shortens the start.
   start: [python3, -I, -S, checkpointer.py, "{addr}", "{data}", "{set.snapshot.every}", "{set.mistake}", "{set.also}"]
   ready: {get: /status}
-  status: {get: /status, leads: {json.role: leader}, tells: {applied: json.applied, checkpoints-written: json.snapshots}}
+  status: {get: /status, is-leader: {json.role: leader}, reports: {applied: json.applied, checkpoints-written: json.snapshots}}
 operations:
   read: {get: "/registers/{key}", value: json.value}
   write: {put: "/registers/{key}", body: {value: "{value|json}"}}

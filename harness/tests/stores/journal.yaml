@@ -7,7 +7,7 @@ settings:
 server:
   start: [python3, journal.py, "{addr}", "{data}", "{dir}/{set.directory}", "{set.fsync}"]
   ready: {get: /status}
-  status: {get: /status, leads: {json.role: leader}}
+  status: {get: /status, is-leader: {json.role: leader}}
 operations:
   append: {post: "/lists/{key}", body: {value: "{value|json}"}}
   list: {get: "/lists/{key}", value: json}

@@ -6,7 +6,7 @@ settings:
 server:
   start: [./kv.py, "{addr}:8080", "{data}", "{first.addr}:8080", "{set.reads}"]
   ready: {get: /status}
-  status: {get: /status, leads: {json.role: leader}}
+  status: {get: /status, is-leader: {json.role: leader}}
 operations:
   read: {get: "/kv/{key}", value: json.value}
   write: {put: "/kv/{key}", body: {value: "{value|json}"}}

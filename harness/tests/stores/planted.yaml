@@ -3,7 +3,7 @@ port: 7379
 settings:
   every: {default: 100, from: 10, means: interval-entries, help: entries between two checkpoints}
   idle: {default: 100, from: 10, means: interval-entries, help: changes nothing}
-  told: {default: /dev/null, help: the file in which upkeep is noted}
+  told: {default: /dev/null, help: the file in which maintenance is noted}
 server:
   start: [python3, -S, planted.py, "{addr}", "{data}", "{set.every}", "{set.idle}"]
 upkeep:

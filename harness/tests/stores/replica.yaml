@@ -10,12 +10,12 @@ settings:
        halts-at-disk-error, refuses-writes]
 server:
   start: [python3, -S, replica.py, "{node}", "{addr}", "{first.addr}", "{data}", "{set.flaw}"]
-  answers-within: 5s
-  late-after: 1s
+  startup-timeout: 5s
+  slow-response-threshold: 1s
   status:
     get: /status/
-    leads: {json.leads: true}
-    tells: {leader: json.leader, term: json.term, applied: json.applied, images-received: json.snapshots}
+    is-leader: {json.leads: true}
+    reports: {leader: json.leader, term: json.term, applied: json.applied, snapshots-installed: json.snapshots}
 operations:
   append: {post: "/lists/{key}", body: {value: "{value|json}"}}
   list: {get: "/lists/{key}", value: json}

@@ -6,7 +6,7 @@ settings:
 server:
   start: [python3, rewrite.py, "{addr}", "{data}", "{set.mistake}"]
   ready: {get: /status}
-  status: {get: /status, leads: {json.role: leader}}
+  status: {get: /status, is-leader: {json.role: leader}}
 operations:
   append: {post: "/lists/{key}", body: {value: "{value|json}"}}
   list: {get: "/lists/{key}", value: json}

@@ -1,7 +1,7 @@
 system: shipper
 about: "the store of shipper.py, whose status has no index and no counter"
 port: 8080
-defaults: {nodes: 3, rate: 40, clients: 3, min_ops: 10, prefill: 0B, probe_every: 100ms, status_every: 200ms, quiet: 0s}
+defaults: {nodes: 3, rate: 40, clients: 3, min_ops: 10, prefill: 0B, probe_every: 100ms, status_every: 200ms, quiet_period: 0s}
 settings:
   retained: {default: 100, from: 1, help: entries that a follower may be behind before it gets a snapshot}
   flaw: {default: none, one-of: [none, torn, half-the-lines, half-the-bytes], help: what is wrong with each backup}
@@ -9,8 +9,8 @@ server:
   start: [python3, -S, shipper.py, serve, "{node}", "{addr}", "{first.addr}", "{data}", "{nodes}", "{set.retained}"]
   lists:
     nodes: {each: "{peer}"}
-  status: {post: /, body: [status], leads: {json.leads: true}}
-  late-after: 1s
+  status: {post: /, body: [status], is-leader: {json.leads: true}}
+  slow-response-threshold: 1s
 operations:
   read: {post: /, body: [read, "{key}"], value: json.value}
   write: {post: /, body: [write, "{key}", "{value}"]}

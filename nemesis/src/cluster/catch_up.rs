@@ -41,7 +41,7 @@ impl Goal {
         let (system, index) = (ctx.system.as_ref(), highest_index(&view));
         let has_raft_log = system
             .monitor()
-            .is_some_and(|monitor| monitor.tells_log_start());
+            .is_some_and(|monitor| monitor.reports_log_start());
         if !has_raft_log && let Some(marker) = write_marker(ctx, absent).await {
             return Self::Marker(marker);
         }
@@ -72,7 +72,10 @@ impl Goal {
     ) -> Result<u64> {
         let query = || async {
             let status = ctx
-                .status(node, STATUS_TIMEOUT.max(ctx.system.late_after()))
+                .status(
+                    node,
+                    STATUS_TIMEOUT.max(ctx.system.properties().slow_response_threshold),
+                )
                 .await;
             let status = status
                 .map_err(|_| Error::Failed(format!("{node} does not respond after its return")))?;
@@ -119,12 +122,12 @@ pub(crate) fn highest_index(view: &View) -> u64 {
 pub(crate) fn timeout(ctx: &Context, base_timeout: Duration) -> Duration {
     let start = ctx
         .servers()
-        .map_or(base_timeout, |servers| servers.answers_within());
+        .map_or(base_timeout, |servers| servers.startup_timeout());
     base_timeout + start.saturating_sub(systems::DEFAULT_STARTUP_TIMEOUT)
 }
 
 pub(crate) fn request_timeout(ctx: &Context) -> Duration {
-    Duration::from_secs(2).max(2 * ctx.system.late_after())
+    Duration::from_secs(2).max(2 * ctx.system.properties().slow_response_threshold)
 }
 
 /// Fails if the server exits before `work` is done. A kill by another fault does not count, because that fault
@@ -161,7 +164,7 @@ async fn write_marker(ctx: &Context, absent: &NodeId) -> Option<i64> {
         key: Key::Int(FIRST_KEY),
         value: Value::Int(marker),
     };
-    if !ctx.system.supports(&write) || !ctx.system.supports_own(&MARKER) {
+    if !ctx.system.supports(&write) || !ctx.system.supports_local_read(&MARKER) {
         return None;
     }
     let deadline = Instant::now() + timeout(ctx, MARKER_TIMEOUT);
@@ -180,7 +183,7 @@ async fn write_marker(ctx: &Context, absent: &NodeId) -> Option<i64> {
 
 async fn read_marker(ctx: &Context, node: &NodeId) -> Option<i64> {
     let mut client = ctx.system.connect(node).await.ok()?;
-    match client.read_own(&MARKER, request_timeout(ctx)).await {
+    match client.read_local(&MARKER, request_timeout(ctx)).await {
         Outcome::Ok(Ret::Value(Value::Int(marker))) => Some(marker),
         Outcome::Ok(Ret::Value(Value::Text(marker))) => marker.parse().ok(),
         _ => None,

@@ -89,12 +89,12 @@ impl Context {
     pub(crate) fn bucket(&self) -> Result<Arc<bucket::Bucket>> {
         let missing =
             || crate::Error::Failed(format!("system {} has no bucket", self.system.name()));
-        systems::internal::bucket(self.system.as_ref()).ok_or_else(missing)
+        self.system.bucket().ok_or_else(missing)
     }
 
     /// Prepares the start of a server that has nothing but the bucket.
     pub(crate) async fn replace_machine(&self, node: &NodeId, is_takeover: bool) -> Result<()> {
-        self.require(self.system.operator(), "has no bucket")?
+        self.require(self.system.replacement(), "has no bucket")?
             .replace_machine(node, is_takeover)
             .await?;
         crate::faults::disks::persist_wipe(self, node).await

@@ -94,7 +94,7 @@ impl Impaired {
                 .contains(&removed_impairment)
         });
         match removed_impairment {
-            Impairment::Cut => network.mend_all(&released).await?,
+            Impairment::Cut => network.restore_all(&released).await?,
             Impairment::Hold => {
                 try_join_all(
                     released

@@ -104,7 +104,7 @@ impl Servers {
 /// Waits until a server responds, and returns how long that took.
 pub(crate) async fn await_response(ctx: &Context, node: &NodeId) -> Result<Duration> {
     let start = Instant::now();
-    let limit = ctx.servers()?.answers_within();
+    let limit = ctx.servers()?.startup_timeout();
     loop {
         let error = match ctx.brief_status(node, STATUS_TIMEOUT).await {
             Ok(_) => return Ok(start.elapsed()),

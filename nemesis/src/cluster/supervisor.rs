@@ -201,7 +201,7 @@ impl Supervisor {
         let start_timeout = ctx
             .servers()
             .map_or(systems::DEFAULT_STARTUP_TIMEOUT, |servers| {
-                servers.answers_within()
+                servers.startup_timeout()
             });
         let signature = exit_signature(ctx, &exit).await;
         let mut servers = self.servers.lock();
@@ -248,7 +248,7 @@ async fn start(ctx: &Context, node: &NodeId) {
 async fn describe_exit(ctx: &Context, process: &Process) -> UnexpectedExit {
     let Process { node, pid, .. } = process;
     let host = ctx.node(node).ok();
-    let host_lost = host.and_then(|host| host.taken_down(process));
+    let host_lost = host.and_then(|host| host.external_exit_cause(process));
     let error = match &host_lost {
         Some(why) => format!("{node}: process {pid} has exited: {why}"),
         None => match ctx.status(node, STATUS_TIMEOUT).await {

@@ -39,7 +39,7 @@ impl FakeDisk {
 }
 
 impl Disk for FakeDisk {
-    fn set_trouble(&self, fault: DiskFault) {
+    fn set_fault(&self, fault: DiskFault) {
         let mut state = self.record_action(&format!("disk {fault:?}"));
         let exits = state.has(Flaw::ExitsOnDiskError) && fault != DiskFault::None;
         if fault != DiskFault::None {
@@ -54,7 +54,7 @@ impl Disk for FakeDisk {
         }
     }
 
-    fn met(&self) -> u64 {
+    fn affected_requests(&self) -> u64 {
         let state = self.state.lock().unwrap();
         match state.disk_faults.get(&self.id) {
             None | Some(DiskFault::None) => state.hit_at_point.contains(&self.id).into(),
@@ -99,7 +99,7 @@ impl Disk for FakeDisk {
         if let Some(replica) = self.record_action("tear").replica(&self.id) {
             replica.is_torn = true;
         }
-        Ok((4096, tear.piece))
+        Ok((4096, tear.sector_bytes))
     }
 
     fn arm(&self, points: &[Point]) -> testbed::Result<()> {
@@ -145,7 +145,7 @@ impl Disk for FakeDisk {
         Ok(files.map(|path| (path.to_owned(), false)).collect())
     }
 
-    fn corrupt_among(
+    fn corrupt(
         &self,
         _seed: u64,
         count: usize,

@@ -464,7 +464,7 @@ impl Node for FakeNode {
         Ok(())
     }
 
-    fn taken_down(&self, _process: &Process) -> Option<String> {
+    fn external_exit_cause(&self, _process: &Process) -> Option<String> {
         let lost = self.state.lock().unwrap().has(Flaw::HostLost);
         lost.then(|| "its machine has rebooted".into())
     }
@@ -514,7 +514,7 @@ impl Node for FakeNode {
         (!missing).then(|| Arc::new(FakeDisk { id, state }) as Arc<dyn Disk>)
     }
 
-    async fn processor_time(&self, process: &Process) -> testbed::Result<Duration> {
+    async fn cpu_time(&self, process: &Process) -> testbed::Result<Duration> {
         let runs = self.state(process).await? == ProcessState::Running;
         let state = self.state.lock().unwrap();
         let server = &state.servers[&self.id];

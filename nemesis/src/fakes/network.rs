@@ -15,7 +15,7 @@ impl Network for FakeNetwork {
         Ok(Instant::now().into_std())
     }
 
-    async fn mend(&self, from: &NodeId, to: &NodeId) -> testbed::Result<()> {
+    async fn restore(&self, from: &NodeId, to: &NodeId) -> testbed::Result<()> {
         let mut state = self.0.lock();
         state.advance();
         state.record_action(format!("mend {from}->{to}"));
@@ -28,7 +28,7 @@ impl Network for FakeNetwork {
         Ok(())
     }
 
-    async fn reset_until_mended(&self, _from: &NodeId, _to: &NodeId) -> testbed::Result<bool> {
+    async fn reset_until_restored(&self, _from: &NodeId, _to: &NodeId) -> testbed::Result<bool> {
         let mut state = self.0.lock();
         let resets = state.has(Flaw::Resets);
         (state.flaws).retain(|fault| !(resets && matches!(fault, Flaw::QueuedAppends(_))));

@@ -1,6 +1,7 @@
 //! The fake system under test, with status queries and administrative requests.
 
 use super::*;
+use systems::{Call, Maintenance, Performed, Properties, Task};
 
 struct NoClient;
 
@@ -23,6 +24,14 @@ impl System for FakeSystem {
         self.0.lock().store.is_some() && matches!(op, Op::Write { .. })
     }
 
+    fn properties(&self) -> Properties {
+        Properties::default()
+    }
+
+    fn supports_local_read(&self, _read: &Op) -> bool {
+        false
+    }
+
     async fn setup(&self, _env: Arc<dyn Environment>) -> systems::Result<()> {
         Ok(())
     }
@@ -39,23 +48,8 @@ impl System for FakeSystem {
         Ok(Box::new(NoClient))
     }
 
-    fn maintenance(&self) -> Vec<&'static str> {
-        vec!["compaction", "backup"]
-    }
-
-    async fn perform_upkeep(&self, task: &str) -> systems::Result<()> {
-        self.status(&NodeId::numbered(1), Duration::ZERO).await?;
-        self.0.lock().record_action(task.to_owned());
-        let has_started = self
-            .0
-            .lock()
-            .store
-            .as_mut()
-            .map(|store| store.start_task(task));
-        if has_started.is_some() {
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-        Ok(())
+    fn maintenance(&self) -> Option<&dyn Maintenance> {
+        Some(self)
     }
 
     fn servers(&self) -> Option<&dyn Servers> {
@@ -78,6 +72,44 @@ impl System for FakeSystem {
     fn archive(&self) -> Option<&dyn Archive> {
         let missing = self.0.lock().has(Flaw::NoArchive);
         (!missing).then_some(self)
+    }
+}
+
+#[async_trait]
+impl Maintenance for FakeSystem {
+    fn tasks(&self) -> Vec<Task> {
+        self.all_names().into_iter().map(Task::named).collect()
+    }
+
+    fn all_names(&self) -> Vec<&'static str> {
+        vec!["compaction", "backup"]
+    }
+
+    async fn run_task(&self, task: &str) -> systems::Result<()> {
+        self.status(&NodeId::numbered(1), Duration::ZERO).await?;
+        self.0.lock().record_action(task.to_owned());
+        let has_started = self
+            .0
+            .lock()
+            .store
+            .as_mut()
+            .map(|store| store.start_task(task));
+        if has_started.is_some() {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        Ok(())
+    }
+
+    async fn start_task(&self, call: &Call) -> systems::Result<Performed> {
+        self.run_task(&call.name).await.map(|()| Performed::Done)
+    }
+
+    async fn why_unsettled(&self, _call: &Call) -> Option<String> {
+        None
+    }
+
+    async fn undo(&self, _call: &Call) -> systems::Result<()> {
+        Ok(())
     }
 }
 
@@ -132,7 +164,11 @@ impl Servers for FakeSystem {
         self.0.processes.start(node, &program()).await
     }
 
-    fn answers_within(&self) -> Duration {
+    fn traced_functions(&self) -> testbed::tracer::Patterns {
+        Default::default()
+    }
+
+    fn startup_timeout(&self) -> Duration {
         let unresponsive_until = self.0.lock().unresponsive_for();
         unresponsive_until.map_or(systems::DEFAULT_STARTUP_TIMEOUT, |_| {
             Duration::from_secs(100)
@@ -197,7 +233,7 @@ impl Monitor for FakeSystem {
             .ok_or_else(|| systems::Error::Failed(format!("{node}: starting")))
     }
 
-    fn tells_log_start(&self) -> bool {
+    fn reports_log_start(&self) -> bool {
         true
     }
 }
@@ -208,27 +244,16 @@ impl Admin for FakeSystem {
         !self.0.lock().has(Flaw::FixedMembers)
     }
 
-    async fn try_transfer(
-        &self,
-        to: Option<&NodeId>,
-        limit: Duration,
-    ) -> systems::Result<Option<String>> {
-        {
-            let mut state = self.0.lock();
-            if state.has(Flaw::RefusesTransfer) {
-                state.record_action("refused".to_owned());
-                return Ok(Some("no standby yet".into()));
-            }
-        }
-        self.transfer_leadership(to, limit).await.map(|()| None)
-    }
-
     async fn transfer_leadership(
         &self,
         to: Option<&NodeId>,
         _limit: Duration,
-    ) -> systems::Result<()> {
+    ) -> systems::Result<Option<String>> {
         let mut state = self.0.lock();
+        if state.has(Flaw::RefusesTransfer) {
+            state.record_action("refused".to_owned());
+            return Ok(Some("no standby yet".into()));
+        }
         state.advance();
         let old = state.leader.clone().unwrap();
         let successor = to.cloned();
@@ -239,7 +264,7 @@ impl Admin for FakeSystem {
             state.leader = Some(next);
             state.term += 1;
         }
-        Ok(())
+        Ok(None)
     }
 
     async fn remove_member(&self, node: &NodeId, _limit: Duration) -> systems::Result<()> {

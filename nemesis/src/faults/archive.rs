@@ -146,8 +146,8 @@ impl Storage {
     fn set_fault(&self, fault: DiskFault) -> u64 {
         match self {
             Self::Disk(disk) => {
-                let affected = disk.met();
-                disk.set_trouble(fault);
+                let affected = disk.affected_requests();
+                disk.set_fault(fault);
                 affected
             }
             Self::Bucket(bucket) => bucket.set_outage(match fault {

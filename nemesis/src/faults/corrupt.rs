@@ -107,10 +107,9 @@ impl Nemesis for Corrupt {
             let pattern = WildMatch::new(&format!("*/{}", self.files.as_deref().unwrap_or("*")));
             let is_eligible = move |file: &Path| pattern.matches(&format!("/{}", file.display()));
             let bits = self.bits.unwrap_or(DEFAULT_BITS) as usize;
-            let flips = disks::run_blocking(&disk, move |disk| {
-                disk.corrupt_among(seed, bits, &is_eligible)
-            })
-            .await??;
+            let flips =
+                disks::run_blocking(&disk, move |disk| disk.corrupt(seed, bits, &is_eligible))
+                    .await??;
             if flips.is_empty() {
                 let text = match &self.files {
                     Some(files) => format!("{node}: no file `{files}` on its disk holds data"),

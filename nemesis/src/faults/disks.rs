@@ -98,7 +98,7 @@ pub(crate) async fn prove(disk: &Arc<dyn Disk>, owner: &str, fault: DiskFault) -
         if !matches!(fault, DiskFault::Slow(by) if by > MAX_PROBE_WAIT) {
             std::future::pending::<()>().await;
         }
-        while disk.met() == 0 {
+        while disk.affected_requests() == 0 {
             tokio::time::sleep(MAX_PROBE_WAIT / 30).await;
         }
         tokio::time::sleep(MAX_PROBE_WAIT).await;
@@ -108,7 +108,7 @@ pub(crate) async fn prove(disk: &Arc<dyn Disk>, owner: &str, fault: DiskFault) -
         () = stalled => return Ok(format!("a file was still not synced after {MAX_PROBE_WAIT:?}")),
     };
     describe_probe(fault, &probe)
-        .filter(|_| disk.met() > 0)
+        .filter(|_| disk.affected_requests() > 0)
         .ok_or_else(|| Error::NoEffect(format!("{owner}: a test file was not affected: {probe:?}")))
 }
 
@@ -183,7 +183,9 @@ pub(crate) async fn check_empty(ctx: &Context, id: &NodeId) -> Result<()> {
 
 /// Fails or delays the operation at which a disk is frozen, and describes what happened.
 async fn hit_operation(disk: &Arc<dyn Disk>, node: &NodeId, action: PointAction) -> Result<String> {
-    let hit = run_blocking(disk, move |disk| disk.act(action).map(|()| disk.met()));
+    let hit = run_blocking(disk, move |disk| {
+        disk.act(action).map(|()| disk.affected_requests())
+    });
     if hit.await?? == 0 {
         let text = format!("{node}: the process at the crash point has exited");
         return Err(Error::NoEffect(text));
@@ -212,7 +214,7 @@ impl Nemesis for DiskNemesis {
         for server in self.hit.iter() {
             ctx.impairments.disks.begin_disk_fault(server);
         }
-        disks.iter().for_each(|disk| disk.set_trouble(self.fault));
+        disks.iter().for_each(|disk| disk.set_fault(self.fault));
         let at = ctx.clock.now();
         let (fault, at_point) = (self.fault, self.at_point);
         let probes = target
@@ -234,8 +236,10 @@ impl Nemesis for DiskNemesis {
         for server in self.hit.iter() {
             let disk = for_node(ctx, &server.node)?;
             let is_first_try = !self.met.contains_key(&server.node);
-            self.met.entry(server.node.clone()).or_insert(disk.met());
-            disk.set_trouble(DiskFault::None);
+            self.met
+                .entry(server.node.clone())
+                .or_insert(disk.affected_requests());
+            disk.set_fault(DiskFault::None);
             if is_first_try && !ctx.impairments.disks.end_disk_fault(&server.node) {
                 self.left_down.push(server.node.clone());
             }

@@ -117,13 +117,16 @@ pub(crate) fn can_prove(system: &dyn System, counts_bytes: bool) -> bool {
     let missing = monitor.missing_log_fields();
     // An empty list means that the adapter has not declared which fields its status has.
     let reports = |field| !missing.is_empty() && !missing.contains(&field);
-    let shows_progress = reports("applied") || system.supports_own(&catch_up::MARKER);
-    monitor.tells_log_start()
-        || reports("images-received")
+    let shows_progress = reports("applied") || system.supports_local_read(&catch_up::MARKER);
+    monitor.reports_log_start()
+        || reports("snapshots-installed")
         || system
             .snapshots()
             .is_some_and(|snapshots| !snapshots.rules().installed.is_empty())
-        || counts_bytes && shows_progress && filler::is_supported(system) && !system.shares_folder()
+        || counts_bytes
+            && shows_progress
+            && filler::is_supported(system)
+            && !system.properties().uses_shared_dir
 }
 
 fn kills(ctx: &Context) -> bool {
@@ -136,7 +139,7 @@ fn kills(ctx: &Context) -> bool {
 fn is_indexed(ctx: &Context) -> bool {
     ctx.system
         .monitor()
-        .is_some_and(|monitor| monitor.tells_log_start())
+        .is_some_and(|monitor| monitor.reports_log_start())
         && !kills(ctx)
 }
 
@@ -262,7 +265,7 @@ impl Lag {
                 .filter(|_| failed_attempts > 0 || !is_indexed(ctx))
             {
                 if !partition::network(ctx)?
-                    .reset_until_mended(&link.from, &link.to)
+                    .reset_until_restored(&link.from, &link.to)
                     .await?
                 {
                     hold = MIN_HOLD * 2u32.pow(failed_attempts.min(3));

@@ -24,7 +24,6 @@ use serde_json::json;
 use std::time::Duration;
 use systems::Backups;
 use systems::backups::{Backup, RestoreError};
-use systems::internal::restores_itself;
 use testbed::NodeId;
 
 /// Maximum time to wait for the first backup of a cluster. It starts immediately, and is retried if it fails.
@@ -56,7 +55,7 @@ pub(super) static DEFINITION: Definition = Definition {
 
 /// Returns whether the servers must get their data from a backup or an archive before they start again.
 pub(crate) fn needs_restore(ctx: &Context) -> bool {
-    ctx.system.backups().is_some() || !restores_itself(ctx.system.as_ref())
+    ctx.system.backups().is_some() || !ctx.system.restores_itself()
 }
 
 #[derive(Default)]
@@ -133,7 +132,7 @@ impl Nemesis for LoseEverything {
     async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
         match ctx.system.backups() {
             Some(backups) => self.choose_backup(backups).await?,
-            None if restores_itself(ctx.system.as_ref()) => {}
+            None if ctx.system.restores_itself() => {}
             // Nothing can be restored from an empty archive.
             None => drop(await_archive_lag(ctx, u64::MAX).await?),
         }
@@ -155,10 +154,10 @@ impl Nemesis for LoseEverything {
             // The directory may already be gone.
             let bytes = node.bytes(&dir).await.unwrap_or(0);
             self.lost.push(id.clone());
-            node.remove_folder(&dir).await?;
+            node.remove_dir(&dir).await?;
             crate::faults::disks::persist_wipe(ctx, id).await?;
             crate::faults::disks::check_empty(ctx, id).await?;
-            if restores_itself(ctx.system.as_ref()) {
+            if ctx.system.restores_itself() {
                 ctx.replace_machine(id, false).await?;
             }
             effect.update_text(id.as_str(), |kill_proof| {
@@ -177,7 +176,7 @@ impl Nemesis for LoseEverything {
             backups.resume();
             return self.kill.heal(ctx).await;
         }
-        if restores_itself(ctx.system.as_ref()) {
+        if ctx.system.restores_itself() {
             return self.kill.heal(ctx).await;
         }
         let archive = ctx.archive()?;

@@ -63,7 +63,7 @@ impl Nemesis for Maintenance {
     }
 
     async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
-        let mut tasks = systems::internal::tasks(ctx.system.as_ref());
+        let mut tasks = ctx.system.tasks();
         // Only a scenario allows for the effects of a task.
         tasks.retain(|task| task.effects.is_empty());
         let drawn = Stream::derive(target.seed(), "task")
@@ -71,7 +71,7 @@ impl Nemesis for Maintenance {
             .map(|task| task.name);
         let task = self.task.as_deref().or(drawn).unwrap_or_default();
         let (at, began, mut tries) = (ctx.clock.now(), Instant::now(), 1);
-        while let Err(error) = ctx.system.perform_upkeep(task).await {
+        while let Err(error) = ctx.system.run_task(task).await {
             if began.elapsed() >= RETRY_TIMEOUT {
                 return Err(Error::NoEffect(format!(
                     "{task} failed {tries} times: {error}"

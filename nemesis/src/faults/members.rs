@@ -99,7 +99,7 @@ impl Members {
         let monitor = ctx.system.monitor();
         self.change == Change::Replace
             && monitor.is_some_and(|monitor| {
-                monitor.tells_log_start() && monitor.entries_kept().is_none()
+                monitor.reports_log_start() && monitor.retained_entries().is_none()
             })
     }
 }

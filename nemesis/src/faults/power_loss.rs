@@ -50,7 +50,7 @@ pub(super) static DEFINITION: Definition = Definition {
         Box::new(PowerLoss {
             tear: fault.variant_as().map(|survivors: Survivors| TornWrite {
                 seed: 0,
-                piece: fault.details.sector_bytes.unwrap_or(SECTOR),
+                sector_bytes: fault.details.sector_bytes.unwrap_or(SECTOR),
                 reorders: survivors == Survivors::Reordered,
             }),
             ..PowerLoss::default()
@@ -133,7 +133,7 @@ impl Nemesis for PowerLoss {
         }
         // The shared disk loses power only if all nodes do.
         if target.nodes.len() == ctx.env.nodes().len()
-            && ctx.system.shares_folder()
+            && ctx.system.properties().uses_shared_dir
             && let Some(disk) = ctx.env.shared_disk()
         {
             let lost = disks::run_blocking(&disk, |disk| disk.lose_power()).await??;

@@ -124,12 +124,12 @@ async fn verify_cpu_time(
     server: Process,
     granted: Granted,
 ) -> Result<(String, serde_json::Value)> {
-    let (start, before) = (Instant::now(), node.processor_time(&server).await?);
+    let (start, before) = (Instant::now(), node.cpu_time(&server).await?);
     let granted_before = granted.load(Relaxed);
     let threads = std::thread::available_parallelism().map_or(1, usize::from) as u32;
     loop {
         sleep(VERIFY_INTERVAL).await;
-        let used = node.processor_time(&server).await?.saturating_sub(before);
+        let used = node.cpu_time(&server).await?.saturating_sub(before);
         let watched = start.elapsed();
         let allowed = Duration::from_nanos(granted.load(Relaxed) - granted_before);
         let text = format!(

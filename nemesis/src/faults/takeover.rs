@@ -86,8 +86,8 @@ impl Takeover {
 }
 
 fn route_to_predecessor(ctx: &Context, node: Option<&NodeId>) {
-    if let Some(operator) = ctx.system.operator() {
-        operator.route_to_predecessor(node);
+    if let Some(replacement) = ctx.system.replacement() {
+        replacement.route_to_predecessor(node);
     }
 }
 

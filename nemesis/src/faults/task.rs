@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use systems::System;
-use systems::internal::{Call, Performed, Task, TaskEffect, TaskTarget};
+use systems::{Call, Performed, Task, TaskEffect, TaskTarget};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
@@ -59,13 +59,13 @@ impl TaskOutcome {
 
 /// Returns the tasks that a scenario can start.
 pub(crate) fn available(system: &dyn System, nodes: usize) -> Vec<Task> {
-    let mut tasks = systems::internal::tasks(system);
+    let mut tasks = system.tasks();
     tasks.retain(|task| nodes > 1 || task.target != Some(TaskTarget::Follower));
     let can_transfer = nodes > 1
         && system
             .admin()
             .is_some_and(|admin| admin.transfers_leadership());
-    if can_transfer && !system.maintenance().contains(&TRANSFER_TASK) {
+    if can_transfer && !system.task_names().contains(&TRANSFER_TASK) {
         tasks.push(Task {
             target: Some(TaskTarget::Follower),
             effects: vec![TaskEffect::Failover],
@@ -172,15 +172,15 @@ impl RunningTask {
 }
 
 async fn perform(system: &dyn System, call: &Call) -> systems::Result<Performed> {
-    let is_built_in = call.name == TRANSFER_TASK && !system.maintenance().contains(&TRANSFER_TASK);
+    let is_built_in = call.name == TRANSFER_TASK && !system.task_names().contains(&TRANSFER_TASK);
     match system.admin().filter(|_| is_built_in) {
         Some(admin) => {
             let refusal = admin
-                .try_transfer(call.target.as_ref(), TRANSFER_TIMEOUT)
+                .transfer_leadership(call.target.as_ref(), TRANSFER_TIMEOUT)
                 .await?;
             Ok(refusal.map_or(Performed::Done, Performed::Skipped))
         }
-        None => systems::internal::perform(system, call).await,
+        None => system.start_task(call).await,
     }
 }
 
@@ -201,7 +201,7 @@ async fn why_unsettled(system: &dyn System, call: &Call, limit: Duration) -> Opt
     let deadline = Instant::now() + limit;
     loop {
         let is_last = Instant::now() >= deadline;
-        let why = system.operator()?.why_unsettled(call).await?;
+        let why = system.maintenance()?.why_unsettled(call).await?;
         if is_last {
             return Some(why);
         }
@@ -292,8 +292,8 @@ impl Nemesis for RunningTask {
         if self.task.effects.contains(&TaskEffect::Exit) {
             ctx.running_or_started(&node).await?;
         }
-        if let Some(operator) = ctx.system.operator().filter(|_| self.task.has_undo) {
-            let undo = || async { operator.undo(&self.call).await.map_err(Error::from) };
+        if let Some(maintenance) = ctx.system.maintenance().filter(|_| self.task.has_undo) {
+            let undo = || async { maintenance.undo(&self.call).await.map_err(Error::from) };
             crate::until(RETRY_TIMEOUT, RETRY_PAUSE, undo).await?;
         }
         Ok(Effect::now(ctx, proof))

@@ -92,7 +92,7 @@ impl Nemesis for Transfer {
             let at = ctx.clock.now();
             match ctx
                 .admin()?
-                .try_transfer(target.successor.as_ref(), REQUEST_TIMEOUT)
+                .transfer_leadership(target.successor.as_ref(), REQUEST_TIMEOUT)
                 .await?
             {
                 None => break at,

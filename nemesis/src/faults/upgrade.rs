@@ -99,7 +99,7 @@ impl Nemesis for Upgrade {
         self.restart.killed = Servers::on_nodes(ctx, &target.nodes)?;
         // The signal may affect clients immediately.
         let at = ctx.clock.now();
-        let timeout = ctx.servers()?.answers_within();
+        let timeout = ctx.servers()?.startup_timeout();
         target.nodes.iter().for_each(|node| ctx.forget(node));
         try_join_all(
             self.restart

@@ -95,9 +95,9 @@ pub fn check(kinds: &[Kind], capabilities: &Capabilities, system: &dyn System) -
 
 /// Fails if a scheduled fault has a variant or a task that the system does not support.
 pub fn check_faults(faults: &[ScheduledFault], system: &dyn System) -> Result<()> {
-    let (name, tasks) = (system.name(), system.maintenance());
+    let (name, tasks) = (system.name(), system.task_names());
     let has_effects = |name: &str| {
-        let mut tasks = systems::internal::tasks(system).into_iter();
+        let mut tasks = system.tasks().into_iter();
         tasks.any(|task| task.name == name && !task.effects.is_empty())
     };
     let loses_data = system
@@ -141,7 +141,7 @@ fn why_not(kind: Kind, capabilities: &Capabilities, system: &dyn System) -> Opti
         return Some(format!("system {name} runs no servers"));
     }
     let min_nodes = definition(kind).min_nodes;
-    let may_share = systems::internal::writers(system) == systems::internal::Writers::Concurrent;
+    let may_share = system.bucket_writers() == systems::Writers::Concurrent;
     if nodes < min_nodes
         && !may_share
         && system.storage().is_some_and(|storage| storage.is_library())
@@ -161,7 +161,7 @@ fn missing(need: Need, capabilities: &Capabilities, system: &dyn System) -> Opti
     let (env, name) = (&capabilities.name, system.name());
     let is_netns = environments::by_name(env).is_none_or(|known| known.name == "netns");
     let (is_supported, reason) = match need {
-        Need::Links if env == "loopback" && system.shares_addresses() => (
+        Need::Links if env == "loopback" && system.properties().shares_addresses => (
             false,
             format!(
                 "all servers of {name} must reach a server at the same address, so proxies cannot partition them; \
@@ -178,7 +178,7 @@ fn missing(need: Need, capabilities: &Capabilities, system: &dyn System) -> Opti
             format!("environment {env} cannot hold packets back; use --env netns"),
         ),
         Need::Maintenance => (
-            !system.maintenance().is_empty(),
+            !system.task_names().is_empty(),
             format!(
                 "system {name} defines no maintenance tasks; add one under `maintenance` in its description \
                  (docs/description.md)"
@@ -204,7 +204,7 @@ fn missing(need: Need, capabilities: &Capabilities, system: &dyn System) -> Opti
             ),
         ),
         Need::CompactedLog => return missing_snapshot_proof(system, is_netns),
-        Need::Rejoin | Need::Members if systems::internal::promises(system).is_partial => (
+        Need::Rejoin | Need::Members if system.promises().is_partial => (
             false,
             format!("with these settings, a server of {name} may hold the only copy of some data"),
         ),
@@ -269,7 +269,7 @@ fn missing(need: Need, capabilities: &Capabilities, system: &dyn System) -> Opti
             "specify the other release with --upgrade-to".into(),
         ),
         Need::Archive => (
-            system.archive().is_some() || system.backups().is_some() || systems::internal::restores_itself(system),
+            system.archive().is_some() || system.backups().is_some() || system.restores_itself(),
             format!(
                 "system {name} keeps no archive, and has no way to be backed up; add the section `backup` to its description \
                  (docs/backups.md)"
@@ -287,7 +287,7 @@ fn missing(need: Need, capabilities: &Capabilities, system: &dyn System) -> Opti
                      setting `archive`"
                 ),
             ),
-            Some(_) if systems::internal::bucket_use(system).is_some() => return None,
+            Some(_) if system.bucket_use().is_some() => return None,
             Some(_) => return capabilities.no_disks.clone(),
         },
     };
@@ -311,7 +311,7 @@ fn missing_snapshot_proof(system: &dyn System, counts_bytes: bool) -> Option<Str
     }
     let by_switch = if crate::faults::lag::can_prove(system, true) {
         ", or use --env netns, whose switch can prove it"
-    } else if system.shares_folder() {
+    } else if system.properties().uses_shared_dir {
         ""
     } else {
         ", or the operation `write` and `local-reads.read`, with which the switch of netns can prove it"

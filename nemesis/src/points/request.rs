@@ -12,7 +12,7 @@ use testbed::disk::{Freeze, Point, PointAction};
 struct Requests(Arc<Gate>);
 
 pub(super) fn source(ctx: &Context, node: &dyn Node) -> Option<Box<dyn PointSource>> {
-    let bucket = systems::internal::bucket(ctx.system.as_ref())?;
+    let bucket = ctx.system.bucket()?;
     Some(Box::new(Requests(bucket.gate(node.id().as_str()))))
 }
 

@@ -117,9 +117,7 @@ impl Run<'_> {
         mut active: Injection,
         in_force: impl FnOnce(),
     ) -> Result<Option<(Injection, Instant)>> {
-        if active.fault.kind == Kind::LoseEverything
-            && systems::internal::restores_itself(self.ctx.system.as_ref())
-        {
+        if active.fault.kind == Kind::LoseEverything && self.ctx.system.restores_itself() {
             active.variant = Some(FROM_BUCKET);
         }
         let intention = Effect::now(self.ctx, active.target.shape.clone());
@@ -256,7 +254,7 @@ impl Run<'_> {
     async fn undo(&self, nemesis: &mut dyn Nemesis, limit: Option<Duration>) -> Result<Effect> {
         let servers = self.ctx.system.servers();
         let startup_timeout =
-            servers.map_or(DEFAULT_STARTUP_TIMEOUT, |servers| servers.answers_within());
+            servers.map_or(DEFAULT_STARTUP_TIMEOUT, |servers| servers.startup_timeout());
         let default_limit = nemesis.limit()
             + startup_timeout.saturating_sub(DEFAULT_STARTUP_TIMEOUT) * nemesis.waits();
         let limit = limit.map_or(default_limit, |limit| limit.min(default_limit));

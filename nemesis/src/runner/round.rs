@@ -292,7 +292,7 @@ impl<'r, 'a> Round<'r, 'a> {
     async fn verify(&self) -> Result<bool> {
         let (run, began) = (self.run, Instant::now());
         let unhealed = Vec::from_iter(run.unhealed.lock().iter().map(|each| each.fault.kind));
-        let startup_timeout = run.ctx.servers()?.answers_within();
+        let startup_timeout = run.ctx.servers()?.startup_timeout();
         let Some(timeout) = verification_timeout(&unhealed, startup_timeout) else {
             return Ok(false);
         };

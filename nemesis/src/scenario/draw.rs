@@ -6,7 +6,7 @@ use crate::faults::definition;
 use crate::{Capabilities, Kind, Stream};
 use itertools::Itertools;
 use std::collections::BTreeMap;
-use systems::internal::{BucketUse, Promises, Task, Writers};
+use systems::{BucketUse, Promises, Task, Writers};
 use systems::{Restart, System};
 
 const PARTIAL: &str = "only some servers hold the data";
@@ -58,22 +58,15 @@ impl Conditions {
             let error = crate::check(&[kind], capabilities, system).err()?;
             Some((kind, error.to_string()))
         });
-        let mut changeable = system.small_sizes();
+        let mut changeable = system.drawn_settings();
         let option = |(name, _): &(&str, _)| {
-            let value = system
-                .operator()
-                .and_then(|operator| operator.setting(name));
+            let value = system.setting(name);
             format!("{name}={}", value.unwrap_or_default())
         };
         let options = changeable.iter().map(option).collect();
         // A setting without a value could not be restored.
-        let has_value = |name| {
-            system
-                .operator()
-                .is_some_and(|operator| operator.setting(name).is_some())
-        };
         changeable.retain(|(name, _)| {
-            has_value(name)
+            system.setting(name).is_some()
                 && system
                     .servers()
                     .is_some_and(|servers| servers.can_set(name))
@@ -81,7 +74,7 @@ impl Conditions {
         Self {
             nodes: capabilities.nodes,
             reports_roles: true,
-            restart: system.restart(),
+            restart: system.properties().restart,
             snapshots: SnapshotRate::Fixed,
             unavailable: unavailable.collect(),
             no_disks: capabilities.no_disks.clone(),
@@ -95,11 +88,11 @@ impl Conditions {
             }),
             may_lose_writes: (system.storage())
                 .is_some_and(|storage| !storage.permitted_losses().is_empty()),
-            promises: systems::internal::promises(system),
+            promises: system.promises(),
             tasks: crate::faults::task::available(system, capabilities.nodes),
             changeable,
             options,
-            bucket: systems::internal::bucket_use(system),
+            bucket: system.bucket_use(),
             has_backups: system.backups().is_some(),
             has_watchers: system.supports(&checker::Op::Watch {
                 key: checker::store::STREAMS.start.into(),
@@ -152,7 +145,7 @@ impl Conditions {
         best.has_watchers = self.has_watchers;
         // The bucket takes their place.
         best.has_backups = self.has_backups || self.bucket.is_none();
-        best.tasks[0].target = Some(systems::internal::TaskTarget::Any);
+        best.tasks[0].target = Some(systems::TaskTarget::Any);
         best.nodes = self.nodes;
         for kind in Kind::injected().filter(|kind| definition(*kind).min_nodes > self.nodes) {
             best.unavailable.insert(kind, String::new());

@@ -9,17 +9,20 @@
 //!
 //! The tunings and sweeps of 0.2.0 and earlier keep their verdicts, targets, restart times and bounds. They are closed, because
 //! several of their figures had definitions that were wrong. [`Definitions`] keeps such figures of runs and suites apart.
-//! [`run()`] recovers the facts that runs up to 0.3.0 stored as sentences.
+//! [`run()`] recovers the facts that runs up to 0.3.0 stored as sentences. [`spec`] renames the fields of their specs.
 
 mod definitions;
 mod repeat;
 mod run;
+mod spec;
 mod sweep;
 mod tuning;
 mod unnumbered;
 
 pub use definitions::Definitions;
 pub use run::run;
+pub use spec::RENAMED_SPEC_FIELDS;
+pub(crate) use spec::spec_with_current_names;
 pub use sweep::without_calibration;
 
 use crate::records::campaign::Header;

@@ -10,7 +10,6 @@ mod files;
 pub(super) use catalog::Catalog;
 
 use super::description::{DurationField, Setting};
-use super::maintenance::MaintenanceScope;
 use super::request::Request;
 use super::steps::{RETRY_PAUSE, Steps};
 use super::{Described, NodeContext, programs};
@@ -30,13 +29,25 @@ const FULL_EVERY_SETTING: &str = "backup.full-every";
 const VERIFY_SETTING: &str = "backup.verify";
 const MIN_DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// The servers on which a backup is taken.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[schemars(rename = "BackupServers")]
+enum Scope {
+    /// The first server where it succeeds.
+    #[default]
+    One,
+    /// All servers.
+    Each,
+}
+
 #[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[schemars(rename = "Backup")]
 pub(crate) struct Section {
     /// The servers on which a backup is taken.
     #[serde(default)]
-    servers: MaintenanceScope,
+    servers: Scope,
     /// Writes a full backup into the directory `{backup}`.
     full: Steps,
     /// Writes the changes since the backup in `{base}` into `{backup}`.
@@ -132,7 +143,7 @@ impl Section {
 
 impl Described {
     fn backup_section(&self) -> Result<&Section> {
-        let section = self.extensions.backup.as_ref();
+        let section = self.description.backup.as_ref();
         section.ok_or_else(|| self.unsupported_error("take a backup"))
     }
 
@@ -169,7 +180,7 @@ impl Described {
 
     async fn take_full(&self, servers: Vec<NodeContext>, number: u32) -> Result<Backup> {
         let section = self.backup_section()?;
-        if section.servers == MaintenanceScope::Each {
+        if section.servers == Scope::Each {
             if servers.len() < self.deployment.env()?.nodes().len() {
                 return Err(Error::Failed("a server is down".into()));
             }
@@ -308,12 +319,12 @@ impl Described {
 #[async_trait]
 impl Backups for Described {
     fn policy(&self) -> BackupPolicy {
-        let section = self.extensions.backup.as_ref();
+        let section = self.description.backup.as_ref();
         let timeout = section.and_then(|section| section.timeout);
         let verified = self.deployment.settings.lock().get(VERIFY_SETTING).cloned();
         BackupPolicy {
             interval: Duration::from_secs(self.number_setting(INTERVAL_SETTING)),
-            timeout: timeout.map_or(MIN_DEFAULT_TIMEOUT.max(self.answers_within()), |timeout| {
+            timeout: timeout.map_or(MIN_DEFAULT_TIMEOUT.max(self.startup_timeout()), |timeout| {
                 timeout.0
             }),
             verifies_all: verified.as_deref() != Some("last"),
@@ -338,7 +349,7 @@ impl Backups for Described {
             .chain(section.needs.iter().cloned())
             .filter(|word| programs::is_installed(word));
         match needed.find(|word| {
-            programs::find(word, &description.folder, &description.server.paths).is_none()
+            programs::find(word, &description.directory, &description.server.paths).is_none()
         }) {
             None => Ok(()),
             Some(program) => Err(Error::Setting(format!(
@@ -392,7 +403,7 @@ impl Backups for Described {
     }
 
     async fn bootstrap(&self) -> std::result::Result<(), RestoreError> {
-        if self.description.server.form.is_some() {
+        if self.description.server.bootstrap.is_some() {
             // A bootstrap command, such as one that creates a table, would fail on restored data.
             let starts_empty = !self.backup_section()?.load.0.is_empty();
             self.formed.store(!starts_empty, Ordering::Relaxed);
@@ -406,7 +417,7 @@ impl Backups for Described {
         if !steps.is_empty() {
             self.ready(self.policy().timeout).await?;
             // A cluster may report that it is ready before it has a leader that accepts writes.
-            let deadline = Instant::now() + self.answers_within();
+            let deadline = Instant::now() + self.startup_timeout();
             while let Err(error) = self.load_into_leader(backup, steps).await {
                 if Instant::now() >= deadline {
                     return Err(error);

@@ -4,20 +4,18 @@
 //! the outcome is indefinite. Only the last request of an operation may change anything, so the operation has definitely failed if
 //! an earlier one does not succeed.
 
-use super::description::{Description, Extensions};
+use super::description::Description;
 use super::node_context::NodeContext;
 use super::operations;
 use super::request::{Connections, Request};
 use super::response::{Selector, ServerResponse};
 use super::template::{Placeholder, Resolver};
-use crate::internal::NOT_A_REPLICA;
+use crate::replicas::NOT_A_REPLICA;
 use crate::request::{Failure, outcome};
 use crate::{Client, Result};
 use async_trait::async_trait;
 use checker::{Op, Outcome, Reason, Value};
 use std::borrow::Cow;
-use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// The prefix of the placeholders that select from the response to the previous request of an operation.
@@ -25,7 +23,6 @@ pub(super) const PREVIOUS: &str = "previous.";
 
 pub struct RequestClient {
     description: &'static Description,
-    extensions: Option<Arc<Extensions>>,
     node: NodeContext,
     connections: Connections,
 }
@@ -47,20 +44,23 @@ fn is_for_program(description: &Description, op: &Op) -> bool {
 }
 
 fn has_request(description: &Description, op: &Op) -> bool {
-    let request = operations::name(op).and_then(|name| description.operations.get(name));
+    let request = operations::name(op).and_then(|name| description.request(name));
     // Nil has no placeholder value, so an operation with nil is supported only if its request does not use it.
     let resolver = placeholder_resolver(op, &|_: &Placeholder| Some("0".into()), Duration::ZERO);
     request.is_some_and(|request| request.describe(&resolver).is_ok())
 }
 
 /// Returns whether the description supports this read against a server's local replica.
-pub fn supports_own(description: &Description, read: &Op) -> bool {
-    let mut of_program = description.client.iter().flat_map(|client| &client.own);
+pub fn supports_local_read(description: &Description, read: &Op) -> bool {
+    let mut of_program = description
+        .client
+        .iter()
+        .flat_map(|client| &client.local_reads);
     of_program.any(|name| name == read.name()) || has_local_request(description, read)
 }
 
 fn has_local_request(description: &Description, read: &Op) -> bool {
-    operations::name(read).is_some_and(|name| description.own.contains_key(name))
+    operations::name(read).is_some_and(|name| description.local_reads.contains_key(name))
 }
 
 /// The client of a store that has both requests and a client program.
@@ -89,11 +89,11 @@ impl Client for MixedClient {
         self.for_operation(op).trace(op, deadline).await
     }
 
-    async fn read_own(&mut self, read: &Op, deadline: Duration) -> Outcome {
+    async fn read_local(&mut self, read: &Op, deadline: Duration) -> Outcome {
         if has_local_request(self.requests.description, read) {
-            self.requests.read_own(read, deadline).await
+            self.requests.read_local(read, deadline).await
         } else {
-            self.program.read_own(read, deadline).await
+            self.program.read_local(read, deadline).await
         }
     }
 
@@ -107,16 +107,9 @@ impl RequestClient {
     pub fn new(description: &'static Description, node: NodeContext) -> Result<Self> {
         Ok(Self {
             description,
-            extensions: None,
             node,
             connections: Connections::persistent()?,
         })
-    }
-
-    /// Lets it send the requests that precede the last one of an operation.
-    pub(super) fn with_lookups(self, extensions: Arc<Extensions>) -> Self {
-        let extensions = Some(extensions);
-        Self { extensions, ..self }
     }
 
     /// Performs all requests of an operation. `lines` gets each request with the response to the earlier ones.
@@ -127,9 +120,8 @@ impl RequestClient {
         mut lines: Option<&mut Vec<String>>,
     ) -> (Outcome, Option<ServerResponse>) {
         let (began, name) = (Instant::now(), operations::name(op).unwrap_or_default());
-        let extensions = self.extensions.clone();
         let mut previous = None;
-        for lookup in extensions.iter().flat_map(|all| all.lookups(name)) {
+        for lookup in self.description.lookups(name) {
             let remaining = deadline.saturating_sub(began.elapsed());
             let server = self.node.server(lookup.port);
             let response = {
@@ -157,8 +149,8 @@ impl RequestClient {
                 Err(outcome) => return (outcome, None),
             }
         }
-        let requests = &self.description.operations;
-        if let Some((lines, request)) = lines.zip(requests.get(name)) {
+        let request = self.description.request(name);
+        if let Some((lines, request)) = lines.zip(request) {
             lines.extend(request.describe(&resolver_after(
                 previous.as_ref(),
                 op,
@@ -170,19 +162,18 @@ impl RequestClient {
             Some(_) => deadline.saturating_sub(began.elapsed()),
             None => deadline,
         };
-        self.perform(requests, op, previous.as_ref(), remaining)
+        self.perform(request, op, previous.as_ref(), remaining)
             .await
     }
 
     /// Sends the last request of an operation, and returns its outcome and the response, if any.
     async fn perform(
         &mut self,
-        requests: &BTreeMap<String, Request>,
+        request: Option<&Request>,
         op: &Op,
         previous: Option<&ServerResponse>,
         deadline: Duration,
     ) -> (Outcome, Option<ServerResponse>) {
-        let request = operations::name(op).and_then(|name| requests.get(name));
         let Some(request) = request else {
             let reason = Reason::new(format!(
                 "unsupported: the description of {} has no {}",
@@ -268,7 +259,7 @@ impl Client for RequestClient {
     }
 
     async fn trace(&mut self, op: &Op, deadline: Duration) -> (Outcome, Vec<String>) {
-        let template = operations::name(op).and_then(|name| self.description.operations.get(name));
+        let template = operations::name(op).and_then(|name| self.description.request(name));
         let mut lines = Vec::new();
         let (outcome, response) = self.perform_all(op, deadline, Some(&mut lines)).await;
         let hint = template
@@ -287,12 +278,11 @@ impl Client for RequestClient {
         )
     }
 
-    async fn read_own(&mut self, read: &Op, deadline: Duration) -> Outcome {
-        let (outcome, response) = self
-            .perform(&self.description.own, read, None, deadline)
-            .await;
+    async fn read_local(&mut self, read: &Op, deadline: Duration) -> Outcome {
+        let local_reads = &self.description.local_reads;
+        let request = operations::name(read).and_then(|name| local_reads.get(name));
+        let (outcome, response) = self.perform(request, read, None, deadline).await;
         // The `fail` of a local read recognizes a server that holds no replica.
-        let request = operations::name(read).and_then(|name| self.description.own.get(name));
         let mut refusals = request.into_iter().flat_map(|request| &request.fail.0);
         match (outcome, response) {
             (Outcome::Fail(_), Some(response))

@@ -58,7 +58,7 @@ impl NodeContext {
 
     /// Runs a command with the programs of the node's machine, outside any container. Errors refer to it as `shown`.
     pub(super) async fn run_on_host(&self, argv: &[String], shown: &str) -> Result<()> {
-        let declared = self.deployment.description.server.answers_within;
+        let declared = self.deployment.description.server.startup_timeout;
         let timeout = declared.map_or(PREPARE_TIMEOUT, |within| within.0.max(PREPARE_TIMEOUT));
         Ok(self.run_logged(argv, shown, "prepare.log", timeout).await?)
     }

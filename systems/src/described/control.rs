@@ -5,9 +5,8 @@ use super::response::ServerResponse;
 use super::status::{Detail, ReportedStatus, StatusField, only_counts};
 use super::template::Resolver;
 use super::{Described, NodeContext, description, lines, members};
-use crate::internal::Operator;
 use crate::request::connect;
-use crate::{Admin, Error, Monitor, RemovedMember, Result, ServerStatus};
+use crate::{Admin, Contract, Error, Monitor, RemovedMember, Result, ServerStatus};
 use async_trait::async_trait;
 use futures::future::join_all;
 use std::sync::Arc;
@@ -49,7 +48,7 @@ impl Described {
         context: &dyn Resolver,
         limit: Duration,
     ) -> std::result::Result<ServerResponse, String> {
-        let configured = self.description.server.late_after;
+        let configured = self.description.server.slow_response_threshold;
         let limit = configured.map_or(limit, |threshold| limit.max(2 * threshold.0));
         if !request.command.is_empty() {
             let execution = async { node.run(&node.command(&request.command, "command")?).await };
@@ -137,7 +136,7 @@ impl Described {
         if let (None, Some(applied), Some(retained)) = (
             reported.status.first_index,
             reported.status.applied,
-            Monitor::entries_kept(self),
+            Monitor::retained_entries(self),
         ) {
             reported.status.first_index = Some(applied.saturating_sub(retained).max(1));
         }
@@ -256,30 +255,30 @@ impl Monitor for Described {
         self.probe_ready(id, limit).await.map_err(Error::Failed)
     }
 
-    fn tells_log_start(&self) -> bool {
+    fn reports_log_start(&self) -> bool {
         self.missing_log_fields().is_empty()
     }
 
     fn missing_log_fields(&self) -> Vec<&'static str> {
         let server = &self.description.server;
         let has_log_start =
-            server.reports(StatusField::FirstIndex) || !server.keeps_entries.is_empty();
+            server.reports(StatusField::FirstIndex) || !server.retained_entries.is_empty();
         let fields = [
             ("first-index", has_log_start),
             ("last-index", server.reports(StatusField::LastIndex)),
             ("applied", server.reports(StatusField::Applied)),
             (
-                "images-received",
-                server.reports(StatusField::ImagesReceived),
+                "snapshots-installed",
+                server.reports(StatusField::SnapshotsInstalled),
             ),
         ];
         let missing = fields.into_iter().filter(|(_, is_reported)| !is_reported);
         missing.map(|(name, _)| name).collect()
     }
 
-    fn entries_kept(&self) -> Option<u64> {
+    fn retained_entries(&self) -> Option<u64> {
         let server = &self.description.server;
-        if !server.keeps_entries_since.is_empty()
+        if !server.retained_entries_since.is_empty()
             && let Some(version) = self.version()
             && let Some(retained) = server.retained_entries_for(&version)
         {
@@ -287,7 +286,7 @@ impl Monitor for Described {
         }
         let settings = self.deployment.settings.lock();
         let context = description::Settings(&settings);
-        let numbers = self.description.server.keeps_entries.iter();
+        let numbers = self.description.server.retained_entries.iter();
         let numbers = numbers.map(|number| number.fill(&context).ok()?.parse::<u64>().ok());
         numbers.reduce(|sum, number| Some(sum? + number?)).flatten()
     }
@@ -295,12 +294,11 @@ impl Monitor for Described {
 
 #[async_trait]
 impl Admin for Described {
-    async fn transfer_leadership(&self, to: Option<&NodeId>, limit: Duration) -> Result<()> {
-        let refusal = self.try_transfer(to, limit).await?;
-        refusal.map_or(Ok(()), |why| Err(Error::Failed(why)))
-    }
-
-    async fn try_transfer(&self, to: Option<&NodeId>, limit: Duration) -> Result<Option<String>> {
+    async fn transfer_leadership(
+        &self,
+        to: Option<&NodeId>,
+        limit: Duration,
+    ) -> Result<Option<String>> {
         let Some(request) = &self.description.server.transfer else {
             return Err(self.unsupported_error("transfer leadership"));
         };
@@ -342,7 +340,7 @@ impl Admin for Described {
 
     fn changes_members(&self) -> bool {
         // A removed server may hold the only copy.
-        self.extensions.members.is_some() && !self.promises().is_partial
+        self.description.members.is_some() && !self.promises().is_partial
     }
 
     async fn remove_member(&self, node: &NodeId, limit: Duration) -> Result<()> {

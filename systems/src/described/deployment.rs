@@ -3,7 +3,6 @@
 use super::description::Description;
 use super::installation::Installation;
 use super::node_context::NodeContext;
-use super::nodes;
 use super::response::ServerResponse;
 use super::status::{ReportedStatus, StatusField};
 use crate::{Error, Result, ServerStatus, data_dir};
@@ -18,7 +17,6 @@ use testbed::{Environment, NodeId};
 pub struct Deployment {
     pub(super) description: &'static Description,
     pub(super) installation: Arc<Installation>,
-    pub(super) nodes: Arc<nodes::Section>,
     /// The settings for servers that are started from now on.
     pub(super) settings: Arc<Mutex<BTreeMap<String, String>>>,
     pub(super) state: Arc<Mutex<State>>,
@@ -57,7 +55,6 @@ impl Deployment {
             description,
             settings: Arc::new(Mutex::new(settings)),
             installation: Arc::default(),
-            nodes: Arc::new(description.extensions().nodes),
             state: Arc::default(),
         }
     }
@@ -65,6 +62,7 @@ impl Deployment {
     /// Resets the state for a new cluster on the nodes of `env`.
     pub async fn begin(&self, env: Arc<dyn Environment>) -> Result<()> {
         if let Some(count) = self
+            .description
             .nodes
             .required_count()
             .filter(|count| *count != env.nodes().len())
@@ -78,7 +76,7 @@ impl Deployment {
             .upload(self.description, env.nodes())
             .await?;
         for node in env.nodes() {
-            node.make_folder(&data_dir(node.as_ref())).await?;
+            node.create_dir(&data_dir(node.as_ref())).await?;
         }
         let since = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
         *self.state.lock() = State {
@@ -86,7 +84,7 @@ impl Deployment {
             env: Some(env.clone()),
             ..State::default()
         };
-        if self.installation.elsewhere && self.installation.version.get().is_none() {
+        if self.installation.is_remote && self.installation.version.get().is_none() {
             let version = self.versions(env.as_ref()).await;
             self.installation.version.get_or_init(|| version);
         }

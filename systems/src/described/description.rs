@@ -3,20 +3,23 @@
 //! The file is validated when it is read (`checks`). An error names the line, the field and the allowed values.
 
 mod checks;
-mod extensions;
+mod logs;
 mod renamed;
 pub(super) mod schema;
 mod setting;
 
-pub use extensions::{Extensions, LogRules};
+pub use logs::{BackgroundWork, LogRules};
 pub use setting::{Setting, SettingMeaning};
 
-use super::maintenance::MaintenanceTask;
 use super::operations::CLIENT_LOCAL_READS;
 use super::request::{OneOrMany, Request};
 use super::response::Conditions;
 use super::status::StatusField;
 use super::template::{Placeholder, Template};
+use super::{
+    backups, durability, library, maintenance, members, nodes, object_storage, snapshots,
+    trade_offs, tuning,
+};
 use crate::maelstrom::{self, Workload};
 use crate::{Error, Result};
 use parking_lot::Mutex;
@@ -60,30 +63,75 @@ pub struct Description {
     /// How to start and observe the servers.
     #[serde(default)]
     pub server: Server,
-    /// Routine maintenance tasks, such as compaction, by name.
-    #[serde(default, rename = "maintenance", alias = "upkeep")]
-    pub upkeep: BTreeMap<String, MaintenanceTask>,
+    /// An operator's tasks, such as a compaction or a change of the replica count, by name.
+    #[serde(default, alias = "upkeep")]
+    pub(crate) maintenance: BTreeMap<String, maintenance::Task>,
     /// A program that was written for Maelstrom. It replaces `server` and `operations`.
     pub maelstrom: Option<Maelstrom>,
-    /// The request for each operation. Of a list, this is the last, and [`Extensions`] has all.
-    #[serde(default, deserialize_with = "last_requests")]
+    /// The request for each operation, or a list of requests of which the last one performs it.
+    #[serde(default)]
     #[schemars(schema_with = "schema::operations")]
-    pub operations: BTreeMap<String, Request>,
+    pub operations: BTreeMap<String, Operation>,
     /// Reads that a server serves from its local replica. They are used to compare replicas.
-    #[serde(default, rename = "local-reads", alias = "own")]
+    #[serde(default, alias = "own")]
     #[schemars(schema_with = "schema::local_reads")]
-    pub own: BTreeMap<String, Request>,
+    pub local_reads: BTreeMap<String, Request>,
     /// A program that performs the operations which have no request under `operations`.
     pub client: Option<ClientProgram>,
     /// The equivalent of each operation as a command for the store's own client, for `shakedown evidence`.
-    #[serde(default, rename = "cli-commands", alias = "by-hand")]
-    pub by_hand: BTreeMap<String, Template>,
+    #[serde(default, alias = "by-hand")]
+    pub cli_commands: BTreeMap<String, Template>,
     /// Conditions under which any operation definitely did not take effect.
     #[serde(default)]
     pub fail: OneOrMany<Conditions>,
+    /// The store's own rules for the check `log-patterns`.
+    #[serde(default)]
+    pub(crate) logs: LogRules,
+    /// Helps the fault `lag` to leave a follower behind, and to prove its snapshot transfer.
+    pub(crate) snapshots: Option<snapshots::Section>,
+    /// How servers are removed and added. These steps run on a server other than `{target}`.
+    pub(crate) members: Option<members::Section>,
+    /// How a server without data rejoins: by a restart, unless `replace` is true.
+    pub(crate) wipe: Option<members::Wipe>,
+    /// How backups are taken, and how a cluster is restored.
+    pub(crate) backup: Option<backups::Section>,
+    /// One entry for each node of an image, in order. Without `repeat`, a run must have exactly this many nodes.
+    #[serde(default)]
+    pub(crate) nodes: nodes::Section,
+    /// Lets `shakedown tune` clone the data directories, load them in batches and measure the log.
+    pub(crate) tuning: Option<tuning::Section>,
+    /// What the store needs to restart, and which servers accept requests.
+    #[serde(default)]
+    pub(crate) cluster: crate::cluster::Section,
+    /// Which acknowledged writes the store may lose. Without it, every loss is a violation.
+    #[serde(default)]
+    pub(crate) durability: durability::Section,
+    /// The store's own check of its data, which must succeed on every server after each recovery.
+    #[serde(default)]
+    pub(crate) integrity: OneOrMany<Request>,
+    /// A program that is itself the store, and speaks the client protocol. It replaces `port`, `server.start` and `client`.
+    pub(crate) library: Option<library::Section>,
+    /// Further requests that an exploration sends, by name. Their results are not checked.
+    #[serde(default, deserialize_with = "maintenance::traffic_as_tasks")]
+    #[schemars(with = "BTreeMap<String, maintenance::Traffic>")]
+    pub(crate) traffic: BTreeMap<String, maintenance::Task>,
+    /// Requests whose `value` must be the same on all replicas of an idle cluster, and after its restart, by name.
+    #[serde(default)]
+    pub(crate) digest: BTreeMap<String, OneOrMany<Request>>,
+    /// The limits that the store states.
+    #[serde(default)]
+    pub(crate) limits: Limits,
+    /// Anomalies that the store documents, by name. An exploration reports them and goes on.
+    #[serde(default)]
+    pub(crate) trade_offs: BTreeMap<String, trade_offs::TradeOff>,
+    /// The server's functions that an exploration traces, and at which it holds threads.
+    #[serde(default)]
+    pub(crate) functions: Functions,
+    /// Gives the store an S3 bucket, whose requests are crash points.
+    pub(crate) bucket: Option<object_storage::Section>,
     /// The directory that contains the file. Relative paths are resolved against it.
     #[serde(skip)]
-    pub folder: PathBuf,
+    pub directory: PathBuf,
     /// The text of the file, which is part of what was tested.
     #[serde(skip)]
     pub text: String,
@@ -124,32 +172,32 @@ pub struct Server {
     /// Placeholders that expand to a list with one item per server.
     pub lists: BTreeMap<String, List>,
     /// Placeholders that expand differently on the first server and on the others.
-    #[serde(rename = "first-or-others", alias = "texts")]
-    pub texts: BTreeMap<String, FirstOrOthers>,
+    #[serde(alias = "texts")]
+    pub first_or_others: BTreeMap<String, FirstOrOthers>,
     /// How servers address each other.
     pub addresses: Addresses,
     /// The user that a server runs as.
     pub user: User,
     /// The request that forms the cluster. Once all servers run, it is sent to the first one until it succeeds.
-    #[serde(rename = "bootstrap", alias = "form")]
-    pub form: Option<Request>,
+    #[serde(alias = "form")]
+    pub bootstrap: Option<Request>,
     /// Readiness checks, sent to each server until all of them succeed.
     pub ready: OneOrMany<Request>,
     /// Requests for a server's status. Without them, faults cannot target the leader.
     pub status: OneOrMany<Request>,
     /// Numbers that add up to the count of log entries that a server retains before the last applied one. Used for
     /// systems that do not report their first log index.
-    #[serde(rename = "retained-entries", alias = "keeps-entries")]
-    pub keeps_entries: Vec<Template>,
+    #[serde(alias = "keeps-entries")]
+    pub retained_entries: Vec<Template>,
     /// Overrides `retained-entries` for the given version and later ones.
-    #[serde(rename = "retained-entries-since", alias = "keeps-entries-since")]
-    pub keeps_entries_since: BTreeMap<String, u64>,
+    #[serde(alias = "keeps-entries-since")]
+    pub retained_entries_since: BTreeMap<String, u64>,
     /// Maximum time from a server's start to its first response. The default is 15 s.
-    #[serde(rename = "startup-timeout", alias = "answers-within")]
-    pub answers_within: Option<DurationField>,
+    #[serde(alias = "answers-within")]
+    pub startup_timeout: Option<DurationField>,
     /// A response that is slower than this counts as an outage. The default is 250 ms.
-    #[serde(rename = "slow-response-threshold", alias = "late-after")]
-    pub late_after: Option<DurationField>,
+    #[serde(alias = "late-after")]
+    pub slow_response_threshold: Option<DurationField>,
     /// The request that makes the leader transfer its leadership.
     pub transfer: Option<Request>,
 }
@@ -157,18 +205,22 @@ pub struct Server {
 impl Server {
     pub(super) fn reports(&self, field: StatusField) -> bool {
         let mut requests = self.status.0.iter();
-        requests.any(|request| request.tells.contains_key(&field))
+        requests.any(|request| request.reports.contains_key(&field))
     }
 
     /// Returns the templates of `files`, `environment` and `first-or-others`.
     pub(super) fn node_templates(&self) -> impl Iterator<Item = &Template> {
         let own = self.files.values().chain(self.environment.values());
-        own.chain(self.texts.values().flat_map(|by| [&by.first, &by.others]))
+        own.chain(
+            self.first_or_others
+                .values()
+                .flat_map(|by| [&by.first, &by.others]),
+        )
     }
 
     /// Returns the `retained-entries-since` entry that applies to a server that prints this version line.
     pub(super) fn retained_entries_for(&self, version: &str) -> Option<u64> {
-        for_version(&self.keeps_entries_since, version).copied()
+        for_version(&self.retained_entries_since, version).copied()
     }
 }
 
@@ -185,6 +237,50 @@ pub(super) fn for_version<'a, T>(since: &'a BTreeMap<String, T>, version: &str) 
     all.filter(|(since, _)| !since.is_empty() && *since <= version)
         .max_by(|a, b| a.0.cmp(&b.0))
         .map(|(_, entry)| entry)
+}
+
+/// The requests of one operation.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(from = "OneOrMany<Request>")]
+pub struct Operation {
+    /// The requests that are sent first. Each next request can select from the previous response.
+    pub lookups: Vec<Request>,
+    /// The request that performs the operation.
+    pub request: Request,
+}
+
+impl From<OneOrMany<Request>> for Operation {
+    fn from(OneOrMany(mut lookups): OneOrMany<Request>) -> Self {
+        // The checks refuse the empty request that stands for an empty list.
+        let request = lookups.pop().unwrap_or_default();
+        Self { lookups, request }
+    }
+}
+
+/// The limits that the store states. A limit that is left out is not tested.
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
+pub(crate) struct Limits {
+    /// The size of the largest value that a write may have, such as `1MiB`.
+    #[serde(deserialize_with = "text::units::field::optional_bytes")]
+    #[schemars(with = "Option<Template>")]
+    pub value_size: Option<u64>,
+    /// Maximum time from SIGTERM to the server's exit.
+    pub shutdown: Option<DurationField>,
+    /// Maximum time until a healthy, connected majority serves writes.
+    pub failover: Option<DurationField>,
+}
+
+/// Changes which functions are traced. In a pattern, `*` stands for any text.
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct Functions {
+    /// Functions that take the place of the store's own.
+    pub only: Vec<String>,
+    /// Functions outside the main module or crate and its siblings.
+    pub include: Vec<String>,
+    /// Functions that are left out, even if they are included.
+    pub exclude: Vec<String>,
 }
 
 /// A duration that is parsed from a number and a unit, such as `30s`.
@@ -242,8 +338,8 @@ pub enum User {
     #[default]
     Any,
     /// An unprivileged user, for servers that refuse to run as root.
-    #[serde(rename = "unprivileged", alias = "ordinary")]
-    Ordinary,
+    #[serde(alias = "ordinary")]
+    Unprivileged,
 }
 
 /// How servers address each other.
@@ -254,8 +350,8 @@ pub enum Addresses {
     #[default]
     Shared,
     /// Each peer may reach a server at a different address, so that proxies can cut individual links.
-    #[serde(rename = "per-peer", alias = "own")]
-    Own,
+    #[serde(alias = "own")]
+    PerPeer,
 }
 
 /// Servers that speak Maelstrom's protocol: see [`crate::maelstrom`].
@@ -280,26 +376,16 @@ pub struct ClientProgram {
     #[serde(default)]
     pub operations: Vec<String>,
     /// The reads that it can serve from a server's local replica.
-    #[serde(default, rename = "local-reads", alias = "own")]
+    #[serde(default, alias = "own")]
     #[schemars(extend("items" = {"enum": CLIENT_LOCAL_READS}))]
-    pub own: Vec<String>,
+    pub local_reads: Vec<String>,
     /// Number of clients that one process serves concurrently.
     #[serde(default = "one")]
     #[schemars(range(min = 1))]
     pub parallel: usize,
     /// Whether it timestamps its writes with the `time_us` of each request, which the fault `client-clock` skews.
-    #[serde(default, rename = "timestamps", alias = "stamps")]
-    pub stamps: bool,
-}
-
-fn last_requests<'de, D: serde::Deserializer<'de>>(
-    deserializer: D,
-) -> std::result::Result<BTreeMap<String, Request>, D::Error> {
-    let all = BTreeMap::<String, OneOrMany<Request>>::deserialize(deserializer)?;
-    // The checks refuse the empty request that stands for an empty list.
-    let last =
-        |(name, mut requests): (_, OneOrMany<_>)| (name, requests.0.pop().unwrap_or_default());
-    Ok(all.into_iter().map(last).collect())
+    #[serde(default, alias = "stamps")]
+    pub timestamps: bool,
 }
 
 fn comma() -> String {
@@ -325,57 +411,97 @@ impl Description {
         }
         let mut description = Self::parse(&text, &path.display().to_string())?;
         let dir = std::path::absolute(path).map_err(|error| to_error(&error))?;
-        description.folder = dir.parent().map(Path::to_owned).unwrap_or_default();
+        description.directory = dir.parent().map(Path::to_owned).unwrap_or_default();
         description.expand_here();
         let retained: &'static Self = Box::leak(Box::new(description));
         read.insert(path.to_owned(), retained);
         Ok(retained)
     }
 
-    /// Parses a description. `origin` names its source in errors.
+    /// Parses and validates a description. `origin` names its source in errors.
     pub fn parse(text: &str, origin: &str) -> Result<Self> {
-        let to_error = |error: text::yaml::Error| Error::Setting(error.to_string());
-        let document = Document::new(text, origin).map_err(to_error)?;
-        let document = document.with_renamed(renamed::RENAMED);
-        let extensions::Core(mut description) = document.read().map_err(to_error)?;
-        let extensions = Extensions::parse(text, origin)?;
-        if let Some(backup) = &extensions.backup {
+        let document = document(text, origin)?;
+        let description = Self::read(&document, text)?;
+        match description.check() {
+            Ok(()) => Ok(description),
+            Err((path, problem)) => Err(field_error(&document, &path, &problem)),
+        }
+    }
+
+    /// Parses the description of a stored run without validating it, because the checks may have become stricter since.
+    pub fn parse_stored(text: &str, origin: &str) -> Result<Self> {
+        Self::read(&document(text, origin)?, text)
+    }
+
+    /// Deserializes a description, and adds the settings and the server that its sections imply.
+    fn read(document: &Document, text: &str) -> Result<Self> {
+        let mut description: Self = document.read().map_err(yaml_error)?;
+        description.text = text.to_owned();
+        if let Some(backup) = &description.backup {
             backup.add_settings(&mut description.settings);
         }
-        extensions
+        description
             .durability
             .add_settings(&mut description.settings);
-        if extensions.bucket.is_some() {
-            super::object_storage::Section::add_settings(&mut description.settings);
-        }
-        description.text = text.to_owned();
-        if let Some(Err(problem)) = extensions
-            .library
-            .as_ref()
-            .map(|library| library.expand(&mut description))
-        {
-            return Err(to_error(
-                document.error_at(&["library"], format!("library: {problem}")),
-            ));
-        }
-        if let Some(maelstrom) = &description.maelstrom
-            && description.server.start.is_empty()
-        {
-            description.server.start = maelstrom.program.clone();
-            description.server.addresses = Addresses::Own;
-            description.port = maelstrom::PORT;
+        if description.has_bucket() {
+            object_storage::Section::add_settings(&mut description.settings);
         }
         for (name, setting) in &mut description.settings {
             setting.complete(name, ".");
         }
-        match (description.check()).and_then(|()| description.check_extensions(&extensions)) {
-            Ok(()) => Ok(description),
-            Err((path, problem)) => {
-                let nearest = path.rsplit_once('.').map_or("", |(parent, _)| parent);
-                let problem = format!("{path}: {problem}");
-                Err(to_error(document.error_at(&[&path, nearest], problem)))
-            }
+        description
+            .expand_library()
+            .map_err(|problem| field_error(document, "library", problem))?;
+        if let Some(maelstrom) = &description.maelstrom
+            && description.server.start.is_empty()
+        {
+            description.server.start = maelstrom.program.clone();
+            description.server.addresses = Addresses::PerPeer;
+            description.port = maelstrom::PORT;
         }
+        Ok(description)
+    }
+
+    /// Returns whether it has the section `bucket`, under any settings.
+    pub fn has_bucket(&self) -> bool {
+        self.bucket.is_some()
+    }
+
+    /// Returns the request that performs an operation.
+    pub(crate) fn request(&self, operation: &str) -> Option<&Request> {
+        Some(&self.operations.get(operation)?.request)
+    }
+
+    /// Returns the requests that precede the one that performs an operation.
+    pub(crate) fn lookups(&self, operation: &str) -> &[Request] {
+        let operation = self.operations.get(operation);
+        operation.map_or(&[], |operation| &operation.lookups)
+    }
+
+    /// Returns whether a server that has lost its data rejoins by simply restarting.
+    pub(crate) fn rejoins_empty(&self) -> bool {
+        self.wipe.as_ref().is_some_and(|wipe| !wipe.replace)
+    }
+
+    /// Returns every procedure with its path in the description.
+    pub(crate) fn procedures(&self) -> Vec<(&'static str, &[Request])> {
+        let snapshots = self
+            .snapshots
+            .iter()
+            .flat_map(snapshots::Section::procedures);
+        let members = self.members.iter().flat_map(members::Section::procedures);
+        let wipe = self.wipe.iter().flat_map(members::Wipe::procedures);
+        let backup = self.backup.iter().flat_map(backups::Section::procedures);
+        let storage = [
+            (durability::SYNC, &self.durability.sync.0[..]),
+            (durability::INTEGRITY, &self.integrity.0),
+        ];
+        snapshots
+            .chain(members)
+            .chain(wipe)
+            .chain(backup)
+            .chain(storage)
+            .collect()
     }
 
     /// Returns the first word of `server.start` with its placeholders expanded, unless it differs between nodes or runs.
@@ -401,8 +527,23 @@ impl Description {
 
     /// Returns whether `server.lists` or `server.first-or-others` defines this placeholder.
     pub(super) fn defines(&self, name: &str) -> bool {
-        self.server.lists.contains_key(name) || self.server.texts.contains_key(name)
+        self.server.lists.contains_key(name) || self.server.first_or_others.contains_key(name)
     }
+}
+
+fn document<'a>(text: &'a str, origin: &'a str) -> Result<Document<'a>> {
+    let document = Document::new(text, origin).map_err(yaml_error)?;
+    Ok(document.with_renamed(renamed::RENAMED))
+}
+
+fn yaml_error(error: text::yaml::Error) -> Error {
+    Error::Setting(error.to_string())
+}
+
+/// Returns an error with the line of a field, or that of its parent if the file lacks the field.
+fn field_error(document: &Document, path: &str, problem: &str) -> Error {
+    let parent = path.rsplit_once('.').map_or("", |(parent, _)| parent);
+    yaml_error(document.error_at(&[path, parent], format!("{path}: {problem}")))
 }
 
 /// A resolver in which no placeholder has a value.

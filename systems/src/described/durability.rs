@@ -173,24 +173,24 @@ impl Storage for Described {
 
     fn permitted_losses(&self) -> Vec<PermittedLoss> {
         // Settings for which this fails were refused at the start.
-        self.extensions
+        self.description
             .durability
             .resolve(&self.deployment.settings.lock())
             .unwrap_or_default()
     }
 
     fn can_sync(&self) -> bool {
-        !self.extensions.durability.sync.0.is_empty()
+        !self.description.durability.sync.0.is_empty()
     }
 
     async fn sync(&self) -> Result<()> {
-        let (env, steps) = (self.deployment.env()?, &self.extensions.durability.sync.0);
+        let (env, steps) = (self.deployment.env()?, &self.description.durability.sync.0);
         for node in self.deployment.present(env.as_ref()) {
             self.perform(
                 self.deployment.on(&node)?,
                 SYNC,
                 steps,
-                self.answers_within(),
+                self.startup_timeout(),
             )
             .await?;
         }
@@ -198,13 +198,13 @@ impl Storage for Described {
     }
 
     fn has_integrity_check(&self) -> bool {
-        !self.extensions.integrity.0.is_empty()
+        !self.description.integrity.0.is_empty()
     }
 
     async fn check_integrity(&self, id: &NodeId) -> Result<Integrity> {
-        let (node, steps) = (self.deployment.on(id)?, &self.extensions.integrity.0);
+        let (node, steps) = (self.deployment.on(id)?, &self.description.integrity.0);
         match self
-            .perform_steps(node, INTEGRITY, steps, self.answers_within())
+            .perform_steps(node, INTEGRITY, steps, self.startup_timeout())
             .await
         {
             Ok(()) => Ok(Integrity::Intact),
@@ -228,7 +228,7 @@ mod tests {
             .iter()
             .map(|(key, value)| (key.to_string(), value.to_string()))
             .collect();
-        let system = Described::uninstalled_with(description, &chosen)?;
+        let system = Described::uninstalled(description, &chosen)?;
         Ok(system
             .permitted_losses()
             .iter()

@@ -55,7 +55,7 @@ async fn an_ordinary_user_has_no_capabilities_and_new_pids_at_each_start() {
     let file = dir.path().join("a.yaml");
     let script = "sh -c 'echo $$ $(id -u) $(grep CapEff /proc/self/status)'; sleep 60";
     let text = format!(
-        "system: a\nport: 80\nserver: {{user: ordinary, start: [sh, -c, \"{script}\"]}}\noperations: {{read: {{get: /}}}}"
+        "system: a\nport: 80\nserver: {{user: unprivileged, start: [sh, -c, \"{script}\"]}}\noperations: {{read: {{get: /}}}}"
     );
     std::fs::write(&file, text).unwrap();
     let env = Loopback::new(1, dir.path()).await.unwrap();

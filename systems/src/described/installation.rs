@@ -23,7 +23,7 @@ use testbed::{Node, NodeId};
 pub struct Installation {
     pub image: Option<Image>,
     /// Whether the nodes are remote machines.
-    pub elsewhere: bool,
+    pub is_remote: bool,
     /// Absolute paths of the description's files and directories that the nodes need.
     pub files: BTreeSet<PathBuf>,
     /// The files that the client program needs.
@@ -46,11 +46,11 @@ pub struct RemotePaths {
 impl Description {
     /// Returns the source of the nodes' root file system, if the description sets `image` or `root`.
     pub fn source(&self) -> Option<Source> {
-        let dir = |root| Source::Folder(self.folder.join(root).components().collect());
+        let dir = |root| Source::Directory(self.directory.join(root).components().collect());
         let image = self
             .image
             .as_ref()
-            .map(|name| Source::parse(name, &self.folder));
+            .map(|name| Source::parse(name, &self.directory));
         image.or(self.root.as_ref().map(dir))
     }
 
@@ -76,7 +76,7 @@ impl Installation {
         description: &Description,
         settings: &BTreeMap<String, String>,
         binary: Option<&Path>,
-        elsewhere: bool,
+        is_remote: bool,
     ) -> Result<Self> {
         let progress = |what: &str| {
             eprintln!(
@@ -90,7 +90,7 @@ impl Installation {
         let image = image
             .transpose()
             .map_err(|error| description.image_error(error))?;
-        if image.is_none() && !elsewhere {
+        if image.is_none() && !is_remote {
             return Ok(Self::default());
         }
         let mut files = programs::node_files(description, settings)?;
@@ -101,7 +101,7 @@ impl Installation {
                     "the image's own program is tested; --binary is only for stores without an image",
                 ));
             }
-            if let Some(arch) = foreign_arch(image).filter(|_| !elsewhere) {
+            if let Some(arch) = foreign_arch(image).filter(|_| !is_remote) {
                 let own = std::env::consts::ARCH;
                 return Err(description
                     .image_error(format!("it is built for {arch}, but this machine is {own}")));
@@ -112,7 +112,7 @@ impl Installation {
         let client_files = programs::own_files(description, settings, client);
         Ok(Self {
             image,
-            elsewhere,
+            is_remote,
             files,
             client_files,
             ..Self::default()
@@ -121,7 +121,7 @@ impl Installation {
 
     /// Returns whether servers run the programs installed on this machine.
     pub fn is_this_machine(&self) -> bool {
-        self.image.is_none() && !self.elsewhere
+        self.image.is_none() && !self.is_remote
     }
 
     /// Returns what remote machines must provide. `program` is the server program.
@@ -134,13 +134,13 @@ impl Installation {
         let server = &description.server;
         let mut required = Requirements {
             bytes: self.own_files().map_err(unreadable)?.bytes(),
-            user_namespaces: server.user == User::Ordinary,
+            user_namespaces: server.user == User::Unprivileged,
             ..Requirements::default()
         };
         match &self.image {
             Some(image) => {
                 required.bytes += Tree::from_path(&image.root).map_err(unreadable)?.bytes();
-                required.processor = image.processor.clone();
+                required.architecture = image.architecture.clone();
                 required.user_namespaces =
                     image_container(description, image, Path::new(""))?.user.0 != 0;
             }
@@ -169,7 +169,7 @@ impl Installation {
                 required.packages = description.package.clone();
             }
         }
-        if server.user == User::Ordinary || !server.helpers.is_empty() {
+        if server.user == User::Unprivileged || !server.helpers.is_empty() {
             required.installed.insert("setpriv".into());
         }
         Ok(required)
@@ -185,7 +185,7 @@ impl Installation {
 
     /// Uploads the image and the files that remote machines lack.
     pub async fn upload(&self, description: &Description, nodes: &[Arc<dyn Node>]) -> Result<()> {
-        if !self.elsewhere {
+        if !self.is_remote {
             return Ok(());
         }
         let files = &Arc::new(self.own_files().map_err(unreadable)?);
@@ -258,7 +258,7 @@ impl Installation {
             .image
             .as_ref()
             .filter(|image| foreign_arch(image).is_none());
-        if image.is_none() && self.elsewhere {
+        if image.is_none() && self.is_remote {
             return self.version.get()?.clone();
         }
         let query = || match image {
@@ -280,7 +280,7 @@ impl Installation {
         let dir = tempfile::tempdir().ok()?;
         let mut container = image_container(description, image, dir.path()).ok()?;
         container.visible.extend(self.files.iter().cloned());
-        container.workdir = description.folder.clone();
+        container.workdir = description.directory.clone();
         let argv = container.command(&container::own_program(), argv).ok()?;
         let output = Command::new("timeout")
             .args(["-s", "KILL", "60"])
@@ -294,7 +294,7 @@ impl Installation {
     pub fn tested(&self, description: &Description, program: &Path) -> Option<PathBuf> {
         let is_used = |file: &PathBuf| {
             !file.as_os_str().is_empty()
-                && (!self.elsewhere || self.files.contains(&programs::join(Path::new("/"), file)))
+                && (!self.is_remote || self.files.contains(&programs::join(Path::new("/"), file)))
         };
         match &self.image {
             Some(image) => Some(image.configuration.clone()),
@@ -319,14 +319,14 @@ impl Installation {
 
 /// Returns a local container of the image that keeps its changes in the given directory.
 pub fn image_container(description: &Description, image: &Image, dir: &Path) -> Result<Container> {
-    let user = image.user(description.server.user == User::Ordinary);
+    let user = image.user(description.server.user == User::Unprivileged);
     let (user, home) = user.map_err(|error| description.image_error(error))?;
     let mut variables = vec![("HOME".to_owned(), home)];
     variables.extend(image.defaults.variables());
     variables.push(("PATH".into(), path(description, image)));
     Ok(Container {
         root: image.root.clone(),
-        folder: dir.to_owned(),
+        directory: dir.to_owned(),
         user,
         hostname: "localhost".into(),
         hosts: Vec::new(),
@@ -354,13 +354,13 @@ fn path(description: &Description, image: &Image) -> String {
 /// Returns the image's CPU architecture if it differs from this machine's.
 fn foreign_arch(image: &Image) -> Option<&str> {
     image
-        .processor
+        .architecture
         .as_deref()
         .filter(|arch| *arch != std::env::consts::ARCH)
 }
 
 fn check_programs(description: &Description, image: &Image) -> Result<()> {
-    let nodes = description.extensions().nodes;
+    let nodes = &description.nodes;
     let mut servers =
         (0..nodes.0.len().max(1)).map(|index| nodes.resolve(&description.server, index));
     servers.try_for_each(|server| check_programs_of_node(description, image, &server))

@@ -24,43 +24,39 @@ pub(crate) struct Section {
     operations: Vec<String>,
 }
 
-impl Section {
-    /// Makes the program the description's only server, with clients that need no program of their own.
-    pub fn expand(&self, description: &mut Description) -> Result<(), &'static str> {
-        if !description.server.start.is_empty()
-            || description.client.is_some()
-            || !description.operations.is_empty()
-        {
+impl Description {
+    /// Makes the program of the section `library` the only server, with clients that need no program of their own.
+    pub(super) fn expand_library(&mut self) -> Result<(), &'static str> {
+        let Some(library) = &self.library else {
+            return Ok(());
+        };
+        if !self.server.start.is_empty() || self.client.is_some() || !self.operations.is_empty() {
             return Err(
                 "a library needs none of `server.start`, `client` and `operations`; remove them",
             );
         }
-        if self.program.is_empty() || self.operations.is_empty() {
+        if library.program.is_empty() || library.operations.is_empty() {
             return Err("`program` and `operations` must not be empty");
         }
-        description.server.start.clone_from(&self.program);
-        description.server.addresses = Addresses::Own;
-        if description.port == 0 {
-            description.port = DEFAULT_PORT;
+        self.server.start.clone_from(&library.program);
+        self.server.addresses = Addresses::PerPeer;
+        if self.port == 0 {
+            self.port = DEFAULT_PORT;
         }
-        description.defaults.entry("nodes").or_insert(1.into());
-        description.client = Some(ClientProgram {
+        self.defaults.entry("nodes").or_insert(1.into());
+        self.client = Some(ClientProgram {
             program: Vec::new(),
-            operations: self.operations.clone(),
-            own: Vec::new(),
+            operations: library.operations.clone(),
+            local_reads: Vec::new(),
             parallel: 1,
-            stamps: false,
+            timestamps: false,
         });
         Ok(())
     }
-}
 
-impl Description {
     /// Returns whether the store is a program that speaks the client protocol itself.
     pub fn is_library(&self) -> bool {
-        self.client
-            .as_ref()
-            .is_some_and(|client| client.program.is_empty())
+        self.library.is_some()
     }
 }
 

@@ -185,7 +185,7 @@ impl LinesClient {
             Ok(Some(Err(why))) => Failure::bad_response(why).outcome(op),
             Ok(Some(Ok(response))) => parse_outcome(op, response).unwrap_or_else(|why| {
                 let stats = &self.programs.stats;
-                stats.misunderstood(format!("{response} ({why})"));
+                stats.record_malformed(format!("{response} ({why})"));
                 Failure::bad_response(why).outcome(op)
             }),
         };
@@ -233,7 +233,7 @@ impl Client for LinesClient {
         (outcome, request.into_iter().chain(response).collect())
     }
 
-    async fn read_own(&mut self, read: &Op, deadline: Duration) -> Outcome {
+    async fn read_local(&mut self, read: &Op, deadline: Duration) -> Outcome {
         self.perform(read, true, deadline).await.0
     }
 

@@ -82,7 +82,7 @@ async fn responses_are_mapped_to_outcomes() {
         five,
         "a new connection is requested"
     );
-    assert!(fixture.programs.misunderstood().is_empty());
+    assert!(fixture.programs.malformed_responses().is_empty());
     fixture.env.teardown().await.unwrap();
 }
 
@@ -105,7 +105,7 @@ async fn a_malformed_response_is_indefinite_and_reported() {
         let mut fixture = fixture(handler).await;
         let outcome = fixture.client.invoke(&write(), LONG_DEADLINE).await;
         assert!(is_unknown(&outcome, "bad-answer"), "{handler}: {outcome:?}");
-        let errors = fixture.programs.misunderstood().join("\n");
+        let errors = fixture.programs.malformed_responses().join("\n");
         assert!(
             errors.starts_with("1 line from") && errors.contains(expected),
             "{handler}: {errors}"
@@ -124,7 +124,7 @@ async fn a_duplicate_response_is_not_attributed_to_another_request() {
         let outcome = fixture.client.invoke(&read(), LONG_DEADLINE).await;
         assert!(matches!(outcome, Outcome::Ok(_)) && outcome != Outcome::Ok(Ret::Value(99.into())));
     }
-    let errors = fixture.programs.misunderstood().join("\n");
+    let errors = fixture.programs.malformed_responses().join("\n");
     assert!(errors.contains("it was already answered"), "{errors}");
     fixture.env.teardown().await.unwrap();
 }
@@ -151,7 +151,7 @@ async fn a_program_that_exits_or_hangs_is_replaced_and_its_operation_is_indefini
         "{:?}",
         began.elapsed()
     );
-    assert!(fixture.programs.misunderstood().is_empty());
+    assert!(fixture.programs.malformed_responses().is_empty());
     fixture.env.teardown().await.unwrap();
 }
 

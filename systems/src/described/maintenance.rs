@@ -1,42 +1,15 @@
 //! The sections `maintenance` and `traffic`: an operator's tasks, and requests whose results are not checked.
 
 use super::description::{DurationField, Setting};
-use super::request::{OneOrMany, Request};
+use super::request::Request;
 use super::steps::{self, Steps};
 use super::template::{Check, Placeholder, Template};
 use super::when::{Values, When};
-use crate::internal::{self, TaskEffect, TaskTarget};
+use crate::{TaskEffect, TaskTarget};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::time::Duration;
-
-/// The basic fields of a maintenance task.
-#[derive(Clone, Debug, Deserialize, JsonSchema)]
-#[serde(from = "Task")]
-#[schemars(inline)]
-pub struct MaintenanceTask {
-    /// The interval between runs of the task. If unset, only the fault `maintenance` runs it.
-    pub every: Option<DurationField>,
-    /// The servers on which the task runs.
-    pub servers: MaintenanceScope,
-    /// Requests to send in order. `{value}` is the value that the previous request read.
-    pub requests: OneOrMany<Request>,
-    /// A command to run on the node after the requests.
-    pub command: Vec<Template>,
-}
-
-/// The servers on which a task runs.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
-#[serde(rename_all = "kebab-case")]
-#[schemars(rename = "Servers")]
-pub enum MaintenanceScope {
-    /// Runs on the first server where it succeeds.
-    #[default]
-    One,
-    /// Runs on all servers, one at a time.
-    Each,
-}
 
 /// One maintenance task.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
@@ -59,7 +32,7 @@ pub(crate) struct Task {
     /// Requests to send in order. `{value}` is the value that the previous request read.
     requests: Steps,
     /// A command to run on the node after the requests.
-    command: Vec<Template>,
+    pub command: Vec<Template>,
     /// The task is over when these steps succeed.
     pub settled: Steps,
     /// On a healthy cluster, it is a violation if the task has not settled within this time.
@@ -100,48 +73,21 @@ pub(crate) struct Traffic {
     requests: Steps,
 }
 
-impl From<Task> for MaintenanceTask {
-    fn from(task: Task) -> Self {
-        Self {
-            every: task.every,
-            servers: match task.servers {
-                Scope::Each => MaintenanceScope::Each,
-                Scope::One | Scope::Target => MaintenanceScope::One,
-            },
-            requests: task.requests,
-            command: task.command,
-        }
-    }
-}
-
-impl From<Traffic> for Task {
-    fn from(traffic: Traffic) -> Self {
-        Self {
-            when: traffic.when,
-            draw: traffic.draw,
-            requests: traffic.requests,
-            ..Self::default()
-        }
-    }
+/// Deserializes the section `traffic`. A kind of traffic is a task that has only requests.
+pub(super) fn traffic_as_tasks<'de, D: serde::Deserializer<'de>>(
+    deserializer: D,
+) -> Result<BTreeMap<String, Task>, D::Error> {
+    let as_task = |traffic: Traffic| Task {
+        when: traffic.when,
+        draw: traffic.draw,
+        requests: traffic.requests,
+        ..Task::default()
+    };
+    let kinds = BTreeMap::<String, Traffic>::deserialize(deserializer)?.into_iter();
+    Ok(kinds.map(|(name, kind)| (name, as_task(kind))).collect())
 }
 
 impl Task {
-    /// Returns a task as the file has it, with the basic fields as a program may have set them since.
-    pub fn with_basics(written: Option<&Self>, basics: &MaintenanceTask) -> Self {
-        let mut task = written.cloned().unwrap_or_default();
-        (task.every, task.requests, task.command) = (
-            basics.every,
-            basics.requests.clone(),
-            basics.command.clone(),
-        );
-        task.servers = match basics.servers {
-            MaintenanceScope::Each => Scope::Each,
-            MaintenanceScope::One if task.servers == Scope::Target => Scope::Target,
-            MaintenanceScope::One => Scope::One,
-        };
-        task
-    }
-
     /// Returns its requests, followed by its command.
     pub fn steps(&self) -> Vec<Request> {
         let command = (!self.command.is_empty()).then(|| Request {
@@ -155,13 +101,14 @@ impl Task {
         self.when.holds(settings)
     }
 
-    pub fn summary(&self, name: &'static str) -> internal::Task {
+    pub fn summary(&self, name: &'static str) -> crate::Task {
         let arguments = self
             .draw
             .iter()
             .filter_map(|(name, values)| Some((name.clone(), values.resolve().ok()?)));
-        internal::Task {
+        crate::Task {
             name,
+            interval: self.every.map(|every| every.0),
             target: self.target,
             arguments: arguments.collect(),
             settles: !self.settled.0.is_empty(),

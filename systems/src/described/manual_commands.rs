@@ -21,11 +21,10 @@ impl SentOperation<'_> {
     /// name is used as the host.
     pub fn command(&self) -> Option<String> {
         let (name, store) = (operations::name(self.op)?, self.description);
-        match store.by_hand.get(name) {
+        match store.cli_commands.get(name) {
             Some(command) => command.fill(self).ok(),
             None => store
-                .operations
-                .get(name)?
+                .request(name)?
                 .command(self.node, store.port, self)
                 .ok(),
         }

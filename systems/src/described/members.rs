@@ -82,7 +82,7 @@ impl Wipe {
 }
 
 pub(super) fn section(system: &Described) -> Result<&Section> {
-    let section = system.extensions.members.as_ref();
+    let section = system.description.members.as_ref();
     section.ok_or_else(|| system.unsupported_error("change its members"))
 }
 
@@ -173,7 +173,7 @@ pub(super) async fn prepare_empty(
         .absent
         .take_if(|absent| absent == id);
     system.deployment.on(id)?.prepare().await?;
-    match &system.extensions.wipe {
+    match &system.description.wipe {
         Some(wipe) if !wipe.prepare.0.is_empty() => {
             system
                 .perform_on(id, "wipe.prepare", &wipe.prepare.0, timeout)

@@ -2,31 +2,35 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | [`description`] | parses and validates the file |
-//! | [`template`], `response`, `body` | strings with placeholders, response selectors, and request bodies |
-//! | [`request`] | sends one request and interprets its response; `redis` implements the Redis protocol |
+//! | `description` | parses and validates the file |
+//! | `template`, `response`, `body` | strings with placeholders, response selectors, and request bodies |
+//! | `request` | sends one request and interprets its response; `redis` implements the Redis protocol |
 //! | `deployment`, `node_context` | the cluster's state; the placeholders and the server command of one node |
 //! | `placeholders` | the placeholders that are defined before a run, and in the client program |
 //! | `programs`, `jar`, `helpers` | locate programs and JAR files; supervise the programs that run next to a server |
 //! | `installation`, `placement` | images and remote machines: what is uploaded, and how a command runs there |
 //! | `operations`, `client`, `subscription` | turn workload operations into requests |
-//! | [`manual_commands`] | formats operations as commands for the store's own client |
+//! | `manual_commands` | formats operations as commands for the store's own client |
 //! | `lines`, `library` | a client program in any language; a program that is itself the store |
 //! | `control`, `status` | readiness, status and admin requests; the status that servers report |
 //! | `steps`, `command`, `failed_steps` | an operator's procedure as a list of requests and commands; one command on a node; the procedures that have failed |
-//! | [`maintenance`], `snapshots`, `members`, `backups`, `durability` | the sections that consist of such procedures |
+//! | `maintenance`, `snapshots`, `members`, `backups`, `durability` | the sections that consist of such procedures |
 //! | `secrets` | the settings that are secret, and a copy of the description that can be shared |
 //! | `object_storage` | the section `bucket` |
-//! | `operator` | performs tasks and traffic, and reads digests |
+//! | `configuration`, `contract`, `software`, `tasks`, `digest`, `diagnostics` | the abilities of these names; `tasks` performs `maintenance` and `traffic` |
 
 mod backups;
 mod body;
 mod class_archive;
 mod client;
 mod command;
+mod configuration;
+mod contract;
 mod control;
 mod deployment;
-pub mod description;
+mod description;
+mod diagnostics;
+mod digest;
 mod durability;
 mod failed_steps;
 mod helpers;
@@ -34,44 +38,47 @@ mod installation;
 mod jar;
 mod library;
 mod lines;
-pub mod maintenance;
-pub mod manual_commands;
+mod maintenance;
+mod manual_commands;
 mod members;
 mod node_context;
 mod nodes;
 mod object_storage;
-pub mod operations;
-mod operator;
+mod operations;
 mod placeholders;
 mod placement;
 mod programs;
 mod redis;
-pub mod request;
+mod request;
 pub(crate) mod response;
 mod secrets;
 pub mod shipped;
 mod snapshots;
+mod software;
 mod status;
 mod steps;
 mod subscription;
-pub mod template;
+mod tasks;
+pub(crate) mod template;
 mod trade_offs;
 mod tuning;
 mod when;
 
-pub use description::Description;
+pub use description::{BackgroundWork, Description, LogRules, Settings};
 pub use helpers::HELPER_EXITS;
+pub use manual_commands::SentOperation;
 pub use programs::{add_imports, join, named_files};
 pub(crate) use secrets::reveal_settings;
 pub use secrets::{conceal_setting, reveal_setting};
 
 use crate::durability::Storage;
-use crate::internal::Operator;
 use crate::maelstrom::client::MaelstromClient;
 use crate::registry::Options;
 use crate::{
-    Admin, Backups, Client, DEFAULT_STARTUP_TIMEOUT, Error, Guarantees, Interval, IntervalSetting,
-    Monitor, Processes, Releases, Result, Servers, SettingDoc, Snapshots, System, Unit,
+    Admin, Backups, BulkWrites, Client, Configuration, Contract, DEFAULT_SLOW_RESPONSE,
+    DEFAULT_STARTUP_TIMEOUT, Diagnostics, Digests, Error, FastStart, Maintenance, Monitor,
+    ObjectStorage, Processes, Properties, Releases, Replacement, Result, Servers, Snapshots,
+    Software, System, Traffic,
 };
 use async_trait::async_trait;
 use checker::Op;
@@ -79,13 +86,14 @@ pub(crate) use node_context::NodeContext;
 use request::Request;
 
 use deployment::Deployment;
-use description::{Addresses, Extensions, SettingMeaning};
+use description::Addresses;
 use installation::Installation;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use testbed::tracer::Patterns;
 use testbed::{Environment, NodeId, Process};
 use tokio::time::Instant;
 
@@ -101,8 +109,9 @@ const RARE_COLLECTIONS: (&str, &str) = ("GOGC", "400");
 /// The [`System`] adapter for a store that is defined by a [`Description`].
 pub struct Described {
     description: &'static Description,
-    extensions: Arc<Extensions>,
-    repertoire: operator::Repertoire,
+    properties: Properties,
+    /// Whether a task with `rescales` has been requested.
+    is_rescaled: AtomicBool,
     catalog: backups::Catalog,
     class_archive: class_archive::ClassArchive,
     /// Whether servers get `RARE_COLLECTIONS`.
@@ -120,27 +129,23 @@ pub struct Described {
     awaited: parking_lot::Mutex<Option<String>>,
     formed: AtomicBool,
     failed_steps: failed_steps::FailedSteps,
-    exchanges: crate::exchanges::Exchanges,
+    exchanges: crate::diagnostics::Exchanges,
 }
 
 impl Described {
     /// Validates the settings, and checks that the server program exists. Modifies nothing except the image cache.
-    pub fn new(description: &'static Description, options: Options) -> Result<Self> {
-        Self::at(description, options, false)
-    }
-
-    /// Like [`Self::new`]. If `elsewhere` is set, the nodes are remote machines, whose programs are checked later.
-    pub fn at(
+    /// If `is_remote` is set, the nodes are remote machines, whose programs are checked later.
+    pub fn new(
         description: &'static Description,
         options: Options,
-        elsewhere: bool,
+        is_remote: bool,
     ) -> Result<Self> {
         if let Some(missing) = description.missing_secrets().first() {
             return Err(Error::Setting(format!("{}: {missing}", description.system)));
         }
         let settings = description.revealed_settings(&options.settings)?;
         let binary = options.binary.map(|path| match std::path::absolute(&path) {
-            Ok(absolute) if elsewhere => join(Path::new("/"), &absolute),
+            Ok(absolute) if is_remote => join(Path::new("/"), &absolute),
             // A relay or a shell may start the program, in the node's directory.
             Ok(absolute) if absolute.is_file() => absolute,
             _ => path,
@@ -149,7 +154,7 @@ impl Described {
             description,
             &settings,
             binary.as_deref(),
-            elsewhere,
+            is_remote,
         )?);
         let commands = [&description.server.start[..], description.client_command()];
         if let Some(file) = commands
@@ -160,16 +165,16 @@ impl Described {
             return Err(Error::Setting(format!(
                 "{}: there is no file {file} in {}, the directory of its description",
                 description.system,
-                description.folder.display()
+                description.directory.display()
             )));
         }
         let program = match binary {
             Some(path) => path,
             None if installation.image.is_some() => PathBuf::new(),
             None if description.server_program(&settings).is_none() => PathBuf::new(),
-            None if elsewhere => programs::remote_program(description, &settings)?,
+            None if is_remote => programs::remote_program(description, &settings)?,
             // A built-in description is known to need every program that it mentions, so check them all.
-            None if description.folder.as_os_str().is_empty() => {
+            None if description.directory.as_os_str().is_empty() => {
                 programs::installed(description, &settings)
                     .and(programs::program(description, &settings))?
             }
@@ -188,13 +193,8 @@ impl Described {
         })
     }
 
-    /// Returns the store with its default settings, without looking for any program. It reports what it supports, but cannot run.
-    pub fn uninstalled(description: &'static Description) -> Result<Self> {
-        Self::uninstalled_with(description, &BTreeMap::new())
-    }
-
-    /// Like [`Self::uninstalled`], with these settings.
-    pub fn uninstalled_with(
+    /// Returns the store without looking for any program. It reports what it supports, but cannot run.
+    pub fn uninstalled(
         description: &'static Description,
         settings: &BTreeMap<String, String>,
     ) -> Result<Self> {
@@ -210,17 +210,14 @@ impl Described {
         clients: lines::ClientPool,
     ) -> Result<Self> {
         let named = description.server_program(&settings);
-        let extensions = description.extensions();
-        if let Err(problem) = extensions.durability.resolve(&settings) {
+        if let Err(problem) = description.durability.resolve(&settings) {
             return Err(Error::Setting(format!(
                 "{}: durability.may-lose: {problem}",
                 description.system
             )));
         }
-        if let Some(detection) = &extensions.cluster.failure_detection
-            && detection
-                .resolve(&description::Settings(&settings))
-                .is_none()
+        if let Some(detection) = &description.cluster.failure_detection
+            && detection.resolve(&Settings(&settings)).is_none()
         {
             return Err(Error::Setting(format!(
                 "{}: cluster.failure-detection: expected a `timeout` and a `demotion` with a unit, such as 500ms, and a whole number as `times`",
@@ -229,8 +226,8 @@ impl Described {
         }
         Ok(Self {
             description,
-            repertoire: operator::Repertoire::new(description, &extensions),
-            extensions: Arc::new(extensions),
+            properties: properties(description),
+            is_rescaled: AtomicBool::new(false),
             catalog: backups::Catalog::default(),
             releases: Releases::new(&named.unwrap_or_default()),
             processes: Processes::new(&description.system),
@@ -253,154 +250,46 @@ impl Described {
     }
 }
 
+fn properties(description: &Description) -> Properties {
+    let clients_are_programs = !description.client_command().is_empty();
+    let mut operations = description.operations.values();
+    let protocol = if clients_are_programs {
+        "a client program"
+    } else if operations.any(|operation| !operation.request.redis.is_empty()) {
+        "the Redis protocol"
+    } else {
+        "HTTP/1.1"
+    };
+    let threshold = description.server.slow_response_threshold;
+    let client = description.client.as_ref();
+    Properties {
+        restart: description.cluster.restart,
+        clients: description.cluster.clients,
+        shares_addresses: description.server.addresses == Addresses::Shared,
+        uses_shared_dir: description.uses_shared_dir(),
+        slow_response_threshold: threshold.map_or(DEFAULT_SLOW_RESPONSE, |threshold| threshold.0),
+        clients_are_programs,
+        clients_per_program: client.map_or(1, |client| client.parallel),
+        protocol,
+    }
+}
+
 #[async_trait]
 impl System for Described {
     fn name(&self) -> &'static str {
         &self.description.system
     }
 
+    fn properties(&self) -> Properties {
+        self.properties
+    }
+
     fn supports(&self, op: &Op) -> bool {
         client::supports(self.description, op)
     }
 
-    fn supports_own(&self, read: &Op) -> bool {
-        client::supports_own(self.description, read)
-    }
-
-    fn settings(&self) -> Vec<SettingDoc> {
-        self.description.docs()
-    }
-
-    fn program(&self) -> Option<&Path> {
-        self.tested.as_deref()
-    }
-
-    fn versions(&self) -> Vec<(String, String)> {
-        let (installation, name) = (&self.deployment.installation, &self.description.system);
-        let is_jar = !self.description.server.jar.is_empty() && installation.is_this_machine();
-        let jar = self.program().and_then(Path::file_stem).filter(|_| is_jar);
-        let version = self.version();
-        let version = version.or(jar.map(|name| name.to_string_lossy().into_owned()));
-        [
-            ("version", version),
-            ("image", installation.digests(self.description)),
-        ]
-        .into_iter()
-        .filter_map(|(what, value)| Some((format!("{what} of {name}"), value?)))
-        .collect()
-    }
-
-    fn requirements(&self) -> Result<testbed::remote::requirements::Requirements> {
-        let settings = self.deployment.settings.lock();
-        let installation = &self.deployment.installation;
-        installation.requirements(self.description, &settings, &self.program)
-    }
-
-    fn shares_addresses(&self) -> bool {
-        self.description.server.addresses == Addresses::Shared
-    }
-
-    fn shares_folder(&self) -> bool {
-        self.description.uses_shared_dir()
-    }
-
-    fn late_after(&self) -> Duration {
-        let configured = self.description.server.late_after;
-        configured.map_or(crate::DEFAULT_SLOW_RESPONSE, |late| late.0)
-    }
-
-    fn guarantees(&self) -> Guarantees {
-        let settings = self.deployment.settings.lock();
-        let interval = self.intervals().into_iter().find_map(|setting| {
-            // A percentage cannot be converted to an interval without knowing the size of the state.
-            let value = settings
-                .get(setting.key)
-                .filter(|_| setting.unit != Unit::Percent)?;
-            if setting.never == Some(value) {
-                return Some(Interval::Never);
-            }
-            let number = value.split_whitespace().next()?.parse().ok()?;
-            Some(setting.unit.interval(number))
-        });
-        Guarantees {
-            interval,
-            ..Guarantees::default()
-        }
-    }
-
-    fn intervals(&self) -> Vec<IntervalSetting> {
-        let settings = self.description.settings.iter();
-        let intervals = settings.filter_map(|(key, setting)| {
-            let unit = match setting.means? {
-                SettingMeaning::IntervalEntries => Unit::Entries,
-                SettingMeaning::IntervalBytes => Unit::Bytes,
-                SettingMeaning::IntervalPercent => Unit::Percent,
-                SettingMeaning::IntervalSeconds => Unit::Seconds,
-                SettingMeaning::IntervalSecondsChanges => Unit::SecondsAndChanges,
-            };
-            Some(IntervalSetting {
-                key,
-                unit,
-                from: setting.from.unwrap_or(1).max(1),
-                to: setting.to.unwrap_or(1_000_000_000),
-                never: match unit {
-                    Unit::SecondsAndChanges => Some(""),
-                    Unit::Percent => Some("0"),
-                    _ => None,
-                },
-            })
-        });
-        intervals.collect()
-    }
-
-    fn recovery_settings(&self) -> Vec<(&'static str, Vec<String>)> {
-        let settings = self.description.settings.iter();
-        let named = settings.map(|(key, setting)| (key.as_str(), setting.values_to_try()));
-        named.filter(|(_, values)| !values.is_empty()).collect()
-    }
-
-    fn small_sizes(&self) -> Vec<(&'static str, Vec<String>)> {
-        let version = || {
-            self.versions()
-                .into_iter()
-                .next()
-                .map(|(_, version)| version)
-                .unwrap_or_default()
-        };
-        let settings = self
-            .description
-            .settings
-            .iter()
-            .filter(|(_, setting)| setting.can_be_drawn(version));
-        let named = settings.map(|(key, setting)| (key.as_str(), setting.values_to_draw()));
-        named.filter(|(_, values)| !values.is_empty()).collect()
-    }
-
-    fn restart(&self) -> crate::Restart {
-        self.extensions.cluster.restart
-    }
-
-    fn clients(&self) -> crate::Clients {
-        self.extensions.cluster.clients
-    }
-
-    fn upkeep(&self) -> Vec<(&'static str, Duration)> {
-        let tasks = self.maintenance().into_iter();
-        tasks
-            .filter_map(|name| Some((name, self.repertoire.tasks[name].every?.0)))
-            .collect()
-    }
-
-    fn maintenance(&self) -> Vec<&'static str> {
-        self.tasks().iter().map(|task| task.name).collect()
-    }
-
-    async fn perform_upkeep(&self, task: &str) -> Result<()> {
-        self.perform_whole_task(task).await
-    }
-
-    fn operator(&self) -> Option<&dyn Operator> {
-        Some(self)
+    fn supports_local_read(&self, read: &Op) -> bool {
+        client::supports_local_read(self.description, read)
     }
 
     async fn setup(&self, env: Arc<dyn Environment>) -> Result<()> {
@@ -409,9 +298,9 @@ impl System for Described {
         self.catalog.clear();
         self.failed_steps.clear();
         for node in env.nodes() {
-            node.make_folder(node.dir()).await?;
-            if self.shares_folder() {
-                node.make_folder(&crate::shared_dir(node.as_ref())).await?;
+            node.create_dir(node.dir()).await?;
+            if self.properties.uses_shared_dir {
+                node.create_dir(&crate::shared_dir(node.as_ref())).await?;
             }
             let commands = || self.description.server.prepare.iter().flatten();
             let files = self.description.files;
@@ -427,25 +316,25 @@ impl System for Described {
         }
         self.deployment.begin(env.clone()).await?;
         self.serve_bucket(env.as_ref()).await?;
-        if let Some(dir) = env.client_folder() {
+        if let Some(dir) = env.client_dir() {
             self.clients.begin(dir, &self.deployment)?;
             self.clients
-                .configure_container(dir, self.deployment.nodes.hosts(env.as_ref()));
+                .configure_container(dir, self.deployment.description.nodes.hosts(env.as_ref()));
         }
         Ok(())
     }
 
     async fn ready(&self, limit: Duration) -> Result<()> {
         let env = self.deployment.env()?;
-        let configured = self.description.server.answers_within;
+        let configured = self.description.server.startup_timeout;
         let limit = configured.map_or(limit, |within| limit.max(within.0));
         let end = Instant::now() + limit;
         // Run a bootstrap command only once: one such as CREATE TABLE would fail the second time.
         let is_due =
             |request: &&Request| request.command.is_empty() || !self.formed.load(Ordering::Relaxed);
-        let mut form = self.description.server.form.as_ref().filter(is_due);
+        let mut bootstrap = self.description.server.bootstrap.as_ref().filter(is_due);
         loop {
-            let why = match form {
+            let why = match bootstrap {
                 Some(request) => {
                     let context = self.deployment.on(env.nodes()[0].id())?;
                     self.send_checked(request, &context, BOOTSTRAP_TIMEOUT)
@@ -456,7 +345,7 @@ impl System for Described {
                 None => self.why_not_ready(env.as_ref()).await,
             };
             let Some(why) = why else {
-                if form.take().is_none() {
+                if bootstrap.take().is_none() {
                     return self.processes.check_foreground(env.nodes()).await;
                 }
                 self.formed.store(true, Ordering::Relaxed);
@@ -481,14 +370,11 @@ impl System for Described {
         let Description {
             client, maelstrom, ..
         } = self.description;
-        let requests = |context| {
-            let client = client::RequestClient::new(self.description, context);
-            client.map(|client| client.with_lookups(Arc::clone(&self.extensions)))
-        };
+        let requests = |context| client::RequestClient::new(self.description, context);
         let program =
             |context| Box::new(lines::LinesClient::new(Arc::clone(&self.clients), context));
         let has_requests =
-            !self.description.operations.is_empty() || !self.description.own.is_empty();
+            !self.description.operations.is_empty() || !self.description.local_reads.is_empty();
         let client: Box<dyn Client> = match (client, maelstrom) {
             (_, Some(maelstrom)) => Box::new(MaelstromClient::new(maelstrom.workload, context)),
             (Some(_), None) if has_requests => Box::new(client::MixedClient {
@@ -498,7 +384,7 @@ impl System for Described {
             (Some(_), None) => program(context),
             (None, None) => Box::new(requests(context)?),
         };
-        Ok(match self.extensions.backup {
+        Ok(match self.description.backup {
             Some(_) => self.catalog.gate(client),
             None => client,
         })
@@ -517,11 +403,11 @@ impl System for Described {
     }
 
     fn snapshots(&self) -> Option<&dyn Snapshots> {
-        self.extensions.snapshots.is_some().then_some(self)
+        self.description.snapshots.is_some().then_some(self)
     }
 
     fn backups(&self) -> Option<&dyn Backups> {
-        self.extensions.backup.is_some().then_some(self)
+        self.description.backup.is_some().then_some(self)
     }
 
     fn storage(&self) -> Option<&dyn Storage> {
@@ -529,51 +415,55 @@ impl System for Described {
     }
 
     fn tunable(&self) -> Option<&dyn crate::Tunable> {
-        self.extensions.tuning.is_some().then_some(self)
-    }
-
-    fn misunderstood(&self) -> Vec<String> {
-        self.clients.misunderstood()
-    }
-
-    fn failed_helpers(&self) -> BTreeMap<String, String> {
-        let Ok(env) = self.deployment.env() else {
-            return BTreeMap::new();
-        };
-        let on_any_node = |name: &String| {
-            env.nodes().iter().find_map(|node| {
-                let context = self.deployment.on(node.id()).ok()?;
-                let failure = helpers::failure(&context, name, self.answers_within())?;
-                Some((name.clone(), format!("{}: {failure}", node.id())))
-            })
-        };
-        self.description
-            .server
-            .helpers
-            .keys()
-            .filter_map(on_any_node)
-            .collect()
-    }
-
-    fn failed_steps(&self) -> Vec<String> {
-        let limitations = self.bucket().map(|bucket| bucket.limitations());
-        [self.failed_steps.errors(), limitations.unwrap_or_default()].concat()
-    }
-
-    fn take_exchanges(&self) -> Vec<crate::Exchange> {
-        self.exchanges.take()
-    }
-
-    fn awaited(&self) -> Option<String> {
-        self.awaited.lock().clone()
+        self.description.tuning.is_some().then_some(self)
     }
 
     fn client_clocks(&self) -> Option<&crate::client_clocks::ClientClocks> {
         self.clients.clocks.as_ref()
     }
 
-    fn clients_are_programs(&self) -> bool {
-        !self.description.client_command().is_empty()
+    fn configuration(&self) -> Option<&dyn Configuration> {
+        Some(self)
+    }
+
+    fn contract(&self) -> Option<&dyn Contract> {
+        Some(self)
+    }
+
+    fn maintenance(&self) -> Option<&dyn Maintenance> {
+        (!self.description.maintenance.is_empty()).then_some(self)
+    }
+
+    fn traffic(&self) -> Option<&dyn Traffic> {
+        (!self.description.traffic.is_empty()).then_some(self)
+    }
+
+    fn digests(&self) -> Option<&dyn Digests> {
+        (!self.description.digest.is_empty()).then_some(self)
+    }
+
+    fn object_storage(&self) -> Option<&dyn ObjectStorage> {
+        self.bucket_section().is_some().then_some(self)
+    }
+
+    fn replacement(&self) -> Option<&dyn Replacement> {
+        self.bucket_section().is_some().then_some(self)
+    }
+
+    fn bulk_writes(&self) -> Option<&dyn BulkWrites> {
+        BulkWrites::protocol(self).is_some().then_some(self)
+    }
+
+    fn software(&self) -> Option<&dyn Software> {
+        Some(self)
+    }
+
+    fn fast_start(&self) -> Option<&dyn FastStart> {
+        Some(self)
+    }
+
+    fn diagnostics(&self) -> Option<&dyn Diagnostics> {
+        Some(self)
     }
 }
 
@@ -612,8 +502,18 @@ impl Servers for Described {
         self.processes.start(context.node(), &program).await
     }
 
-    fn answers_within(&self) -> Duration {
-        let configured = self.description.server.answers_within;
+    fn traced_functions(&self) -> Patterns {
+        let section = self.description.functions.clone();
+        Patterns {
+            only: section.only,
+            include: section.include,
+            exclude: section.exclude,
+            only_crate: None,
+        }
+    }
+
+    fn startup_timeout(&self) -> Duration {
+        let configured = self.description.server.startup_timeout;
         configured.map_or(DEFAULT_STARTUP_TIMEOUT, |within| within.0)
     }
 
@@ -636,7 +536,7 @@ impl Servers for Described {
 
     fn rejoins_empty(&self) -> bool {
         // The server may hold the only copy.
-        self.extensions.rejoins_empty() && !self.promises().is_partial
+        self.description.rejoins_empty() && !self.promises().is_partial
     }
 
     async fn prepare_empty(&self, id: &NodeId, timeout: Duration) -> Result<()> {
@@ -644,13 +544,13 @@ impl Servers for Described {
     }
 
     async fn finish_rejoin(&self, id: &NodeId, timeout: Duration) -> Result<()> {
-        let steps = self.extensions.wipe.as_ref().map(|wipe| &wipe.finish);
+        let steps = self.description.wipe.as_ref().map(|wipe| &wipe.finish);
         self.perform_for(id, "wipe.finish", steps, timeout).await
     }
 
     fn can_join_late(&self) -> bool {
-        let wipe = self.extensions.wipe.as_ref();
-        self.extensions.members.is_some() || wipe.is_some_and(|wipe| wipe.joins != Some(false))
+        let wipe = self.description.wipe.as_ref();
+        self.description.members.is_some() || wipe.is_some_and(|wipe| wipe.joins != Some(false))
     }
 
     fn leave_out(&self, id: &NodeId) -> Result<()> {

@@ -139,7 +139,7 @@ impl NodeContext {
         for (path, text) in &server.files {
             let path = self.node.dir().join(path);
             if let Some(dir) = path.parent() {
-                self.node.make_folder(dir).await?;
+                self.node.create_dir(dir).await?;
             }
             let text = self.fill(text, "server.files")?;
             self.node.write(&path, text.as_bytes()).await?;
@@ -155,7 +155,7 @@ impl NodeContext {
             let argv = self.command(command, "server.prepare")?;
             self.run(&argv).await?;
         }
-        if installation.elsewhere {
+        if installation.is_remote {
             // The machine may be reset, and will not be prepared again.
             self.run_on_host(&["sync", "-f", "."].map(str::to_owned), "sync")
                 .await?;
@@ -199,7 +199,7 @@ impl NodeContext {
     /// shell. Otherwise it is the better path, because it survives a rebuild during the run.
     fn own_program(&self) -> PathBuf {
         let server = &self.deployment.description.server;
-        let is_wrapped = !server.helpers.is_empty() || server.user == User::Ordinary;
+        let is_wrapped = !server.helpers.is_empty() || server.user == User::Unprivileged;
         let path = std::env::current_exe().ok().filter(|_| is_wrapped);
         path.unwrap_or_else(|| maelstrom::BUILT_IN.1.into())
     }
@@ -237,7 +237,10 @@ impl NodeContext {
     /// Returns the command, variables and mounts of this node's server.
     pub(super) fn resolved(&self) -> nodes::Resolved<'_> {
         let server = &self.deployment.description.server;
-        self.deployment.nodes.resolve(server, self.number - 1)
+        self.deployment
+            .description
+            .nodes
+            .resolve(server, self.number - 1)
     }
 
     /// Returns the environment variables that the description sets.
@@ -263,7 +266,7 @@ impl NodeContext {
             return Ok(Vec::new());
         }
         let path = std::env::join_paths(search_path(&server.paths)).unwrap_or_default();
-        let path = (!server.paths.is_empty() && !installation.elsewhere)
+        let path = (!server.paths.is_empty() && !installation.is_remote)
             .then(|| ("PATH".into(), path.to_string_lossy().into_owned()));
         Ok(path.into_iter().chain(self.variables()?).collect())
     }
@@ -273,7 +276,8 @@ impl NodeContext {
     /// that is destroyed when the program exits.
     pub(super) fn as_user(&self, mut program: Program) -> Program {
         let installation = &self.deployment.installation;
-        if self.deployment.description.server.user == User::Ordinary && installation.image.is_none()
+        if self.deployment.description.server.user == User::Unprivileged
+            && installation.image.is_none()
         {
             let path = program.path.display().to_string();
             let namespaces = "--user --map-user=1000 --map-group=1000 --pid --fork --kill-child --mount-proc --keep-caps --";
@@ -284,7 +288,7 @@ impl NodeContext {
             let argv = namespaces.split(' ').chain(with_first_pid);
             program.args = argv.map(str::to_owned).chain(program.args).collect();
             program.path = find("unshare", Path::new("/"), &[])
-                .filter(|_| !installation.elsewhere)
+                .filter(|_| !installation.is_remote)
                 .unwrap_or_else(|| "/usr/bin/unshare".into());
         }
         program
@@ -300,15 +304,15 @@ impl NodeContext {
         }
         let dir = data_dir(self.node.as_ref());
         let changes = self.node.dir().join(testbed::container::STATE);
-        self.node.remove_folder(&changes).await?;
-        self.node.remove_folder(&dir).await?;
-        Ok(self.node.make_folder(&self.data_dir()).await?)
+        self.node.remove_dir(&changes).await?;
+        self.node.remove_dir(&dir).await?;
+        Ok(self.node.create_dir(&self.data_dir()).await?)
     }
 
     /// Expands a placeholder that is defined in `server.first-or-others` or `server.lists`.
     fn text(&self, name: &str) -> Option<String> {
         let server = &self.deployment.description.server;
-        if let Some(text) = server.texts.get(name) {
+        if let Some(text) = server.first_or_others.get(name) {
             let text = if self.number == 1 {
                 &text.first
             } else {
@@ -360,7 +364,7 @@ impl NodeContext {
     fn route(&self, peer: &dyn Node, port: u16) -> SocketAddr {
         let is_own = peer.id() == self.node.id();
         match self.deployment.description.server.addresses {
-            Addresses::Own if !is_own => self.node.route(peer.id(), port),
+            Addresses::PerPeer if !is_own => self.node.route(peer.id(), port),
             _ => SocketAddr::new(peer.addr(), port),
         }
     }
@@ -397,7 +401,7 @@ impl Resolver for NodeContext {
             ("here" | "shared", None) if self.deployment.description.defines(&name.name) => {
                 self.text(&name.name)?.into()
             }
-            ("here", None) => path(self.path_on_node(&self.deployment.description.folder)),
+            ("here", None) => path(self.path_on_node(&self.deployment.description.directory)),
             ("shared", None) => path(crate::shared_dir(self.node.as_ref())),
             ("run", None) => self.deployment.state.lock().run.clone().into(),
             ("state", None) => {

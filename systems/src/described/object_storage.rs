@@ -4,14 +4,15 @@ use super::description::{Description, Setting};
 use super::when::When;
 use super::{Described, NodeContext};
 use crate::durability::Storage;
-use crate::internal::{BucketUse, Writers, time_unit};
-use crate::{Result, data_dir};
+use crate::{BucketUse, ObjectStorage, Replacement, Result, Writers, data_dir, time_unit};
+use async_trait::async_trait;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
-use testbed::Environment;
+use testbed::{Environment, NodeId};
 
 pub(super) const PLACEHOLDERS: [&str; 5] = [
     "bucket.url",
@@ -113,43 +114,14 @@ impl Section {
     }
 }
 
-impl Description {
-    /// Returns whether it has the section `bucket`, which has then added its settings.
-    pub fn has_bucket(&self) -> bool {
-        self.settings.contains_key(CAPACITY)
-    }
-}
-
 impl Described {
     fn number(&self, setting: &str) -> Option<u64> {
         self.deployment.settings.lock().get(setting)?.parse().ok()
     }
 
-    fn bucket_section(&self) -> Option<&Section> {
+    pub(super) fn bucket_section(&self) -> Option<&Section> {
         let settings = self.deployment.settings.lock();
-        (self.extensions.bucket.as_ref()).filter(|section| section.when.holds(&settings))
-    }
-
-    pub(super) fn described_bucket_use(&self) -> Option<BucketUse> {
-        let section = self.bucket_section()?;
-        let shortened = section
-            .retention
-            .iter()
-            .find(|retention| self.number(&retention.setting) < Some(retention.store_default));
-        Some(BucketUse {
-            writers: section.writers,
-            upload_interval: section
-                .upload_interval
-                .clone()
-                .filter(|_| !self.permitted_losses().is_empty()),
-            restores_itself: !section.needs_disks && self.extensions.backup.is_none(),
-            full_retention: shortened.map(|retention| {
-                (
-                    retention.setting.clone(),
-                    retention.store_default.to_string(),
-                )
-            }),
-        })
+        (self.description.bucket.as_ref()).filter(|section| section.when.holds(&settings))
     }
 
     /// Starts an empty bucket, if the description has one.
@@ -169,6 +141,47 @@ impl Described {
             self.deployment.state.lock().bucket = Some(bucket);
         }
         Ok(())
+    }
+}
+
+impl ObjectStorage for Described {
+    fn bucket_use(&self) -> BucketUse {
+        let Some(section) = self.bucket_section() else {
+            return BucketUse::default();
+        };
+        let shortened = section
+            .retention
+            .iter()
+            .find(|retention| self.number(&retention.setting) < Some(retention.store_default));
+        BucketUse {
+            writers: section.writers,
+            upload_interval: section
+                .upload_interval
+                .clone()
+                .filter(|_| !self.permitted_losses().is_empty()),
+            restores_itself: !section.needs_disks && self.description.backup.is_none(),
+            full_retention: shortened.map(|retention| {
+                (
+                    retention.setting.clone(),
+                    retention.store_default.to_string(),
+                )
+            }),
+        }
+    }
+
+    fn bucket(&self) -> Option<Arc<bucket::Bucket>> {
+        self.deployment.state.lock().bucket.clone()
+    }
+}
+
+#[async_trait]
+impl Replacement for Described {
+    async fn replace_machine(&self, node: &NodeId, is_takeover: bool) -> Result<()> {
+        self.deployment.on(node)?.replace_machine(is_takeover).await
+    }
+
+    fn route_to_predecessor(&self, node: Option<&NodeId>) {
+        self.deployment.state.lock().served_by_predecessor = node.cloned();
     }
 }
 
@@ -229,6 +242,6 @@ impl NodeContext {
             *state.takeovers.entry(id.clone()).or_default() += u32::from(is_takeover);
             state.prepared.remove(id);
         }
-        Ok(self.node.make_folder(&self.data_dir()).await?)
+        Ok(self.node.create_dir(&self.data_dir()).await?)
     }
 }

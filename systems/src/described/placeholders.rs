@@ -26,7 +26,7 @@ impl<'a> StaticResolver<'a> {
 impl Resolver for StaticResolver<'_> {
     fn value(&self, name: &Placeholder) -> Option<Cow<'_, str>> {
         match (name.name.as_str(), name.port) {
-            ("here", None) => Some(self.description.folder.to_string_lossy()),
+            ("here", None) => Some(self.description.directory.to_string_lossy()),
             ("port", None) => Some(self.description.port.to_string().into()),
             _ => self.settings.value(name),
         }
@@ -90,14 +90,14 @@ impl Resolver for ClientResolver<'_> {
 impl Description {
     /// Expands `{here}` in the fields that are read before placeholders are resolved: setting defaults and plain paths.
     pub(super) fn expand_here(&mut self) {
-        let here = self.folder.display().to_string();
+        let here = self.directory.display().to_string();
         for (name, setting) in &mut self.settings {
             setting.complete(name, &here);
         }
         let server = &mut self.server;
         for path in &mut server.paths {
             // Servers run in directories of their own, so their `PATH` must be absolute.
-            let expanded = self.folder.join(path.replace("{here}", &here));
+            let expanded = self.directory.join(path.replace("{here}", &here));
             *path = expanded.display().to_string();
         }
         let relative = (server.needs.iter_mut())

@@ -46,7 +46,7 @@ impl NodeContext {
         let Some(image) = &installation.image else {
             let script = set_path(&description.server.paths) + r#"exec "$0" "$@""#;
             let shell = installation
-                .elsewhere
+                .is_remote
                 .then(|| ["/bin/sh".into(), "-c".into(), script]);
             return Ok(shell.into_iter().flatten().chain(argv).collect());
         };
@@ -56,9 +56,14 @@ impl NodeContext {
             .remote_paths(self.node.id())
             .root
             .unwrap_or(container.root);
-        let hostname = self.deployment.nodes.hostname(self.number - 1).cloned();
+        let hostname = self
+            .deployment
+            .description
+            .nodes
+            .hostname(self.number - 1)
+            .cloned();
         container.hostname = hostname.unwrap_or_else(|| self.node.id().to_string());
-        container.hosts = self.deployment.nodes.hosts(self.env.as_ref());
+        container.hosts = self.deployment.description.nodes.hosts(self.env.as_ref());
         container.visible = installation
             .files
             .iter()
@@ -96,7 +101,7 @@ impl NodeContext {
         for (inside, outside) in configured {
             let mut outside = PathBuf::from(self.fill(outside, "server.mounts")?);
             if outside.is_relative() {
-                outside = self.path_on_node(&description.folder.join(outside));
+                outside = self.path_on_node(&description.directory.join(outside));
             }
             // Servers modify their files, so anything from outside the run is mounted as a copy.
             let is_foreign = !outside.starts_with(dir.parent().unwrap_or(dir));
@@ -174,7 +179,7 @@ impl NodeContext {
 
     /// Reads the end of a file on the node, blocking. For callers that are not async.
     pub(super) fn read_tail_blocking(&self, path: &Path) -> Option<String> {
-        let bytes = if self.deployment.installation.elsewhere {
+        let bytes = if self.deployment.installation.is_remote {
             tokio::task::block_in_place(|| {
                 let read =
                     tokio::time::timeout(READ_TIMEOUT, self.node.read(path, None, MAX_READ_BYTES));

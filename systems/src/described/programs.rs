@@ -17,7 +17,7 @@ pub fn program(description: &Description, settings: &BTreeMap<String, String>) -
     let word = description.server.start[0].fill(&StaticResolver::new(description, settings));
     let word =
         word.map_err(|error| Error::Setting(format!("server.start: the program: {error}")))?;
-    let found = find(&word, &description.folder, &description.server.paths);
+    let found = find(&word, &description.directory, &description.server.paths);
     found.ok_or_else(|| not_installed(description, &word))
 }
 
@@ -46,7 +46,7 @@ pub fn remote_program(
 pub fn commands(description: &Description) -> impl Iterator<Item = &Vec<Template>> {
     let server = &description.server;
     let requests = server
-        .form
+        .bootstrap
         .iter()
         .chain(&server.ready.0)
         .chain(&server.transfer);
@@ -55,14 +55,13 @@ pub fn commands(description: &Description) -> impl Iterator<Item = &Vec<Template
         .chain(&server.entrypoint)
         .chain(&server.prepare)
         .chain(server.helpers.values())
-        .chain(description.upkeep.values().map(|task| &task.command))
+        .chain(description.maintenance.values().map(|task| &task.command))
         .chain(requests.map(|request| &request.command))
 }
 
 /// Returns the commands that only some faults run. Their programs need not be installed for other runs.
 fn procedure_commands(description: &Description) -> Vec<Vec<Template>> {
-    let extensions = description.extensions();
-    let steps = extensions
+    let steps = description
         .procedures()
         .into_iter()
         .flat_map(|(_, steps)| steps);
@@ -112,7 +111,7 @@ pub fn node_files(
 ) -> Result<BTreeSet<PathBuf>> {
     let server = &description.server;
     let procedures = procedure_commands(description);
-    let nodes = description.extensions().nodes;
+    let nodes = &description.nodes;
     let texts = commands(description)
         .chain(&procedures)
         .flatten()
@@ -129,9 +128,9 @@ pub fn node_files(
             .filter(|path| !is_installed(path))
             .cloned(),
     ) {
-        let full_path = join(Path::new("/"), &description.folder.join(&path));
+        let full_path = join(Path::new("/"), &description.directory.join(&path));
         if !full_path.exists() {
-            let (name, dir) = (&description.system, description.folder.display());
+            let (name, dir) = (&description.system, description.directory.display());
             return Err(Error::Setting(format!(
                 "{name}: there is no {path} in {dir}, the directory of its description"
             )));
@@ -143,7 +142,7 @@ pub fn node_files(
 
 /// Returns the [`outline`] of everything that any node mounts.
 fn mount_sources(description: &Description, settings: &BTreeMap<String, String>) -> Vec<String> {
-    let nodes = description.extensions().nodes;
+    let nodes = &description.nodes;
     let node_mounts = nodes.0.iter().flat_map(|entry| entry.mounts.values());
     let sources = description.server.mounts.values().chain(node_mounts);
     sources.map(|path| outline(path, settings)).collect()
@@ -167,7 +166,7 @@ pub fn own_files<'a>(
                 let parts = path
                     .split('/')
                     .take_while(|part| !part.contains('*') && !part.contains(UNKNOWN));
-                description.folder.join(PathBuf::from_iter(parts))
+                description.directory.join(PathBuf::from_iter(parts))
             });
             files.extend(
                 [first, full_path]
@@ -229,7 +228,7 @@ pub fn installed(
             .split(':')
             .filter(|part| is_program || part.ends_with(".jar"))
         {
-            let found = find(part, &description.folder, &description.server.paths);
+            let found = find(part, &description.directory, &description.server.paths);
             let found = found.ok_or_else(|| not_installed(description, part))?;
             if !is_program {
                 store = found;
@@ -249,7 +248,11 @@ pub fn named_files(
     for (is_program, word) in constant_args(description, settings, &procedure_commands(description))
     {
         if is_program && !word.contains('/') {
-            files.extend(find(&word, &description.folder, &description.server.paths));
+            files.extend(find(
+                &word,
+                &description.directory,
+                &description.server.paths,
+            ));
             continue;
         }
         let parts = word.split([':', '=', ' ']).chain([word.as_str()]);
@@ -276,8 +279,8 @@ pub fn named_files(
 
 /// Returns the file next to the description that a command word such as `server.py` refers to, if it exists.
 pub fn sibling_file(description: &Description, word: &str) -> Option<PathBuf> {
-    let path = description.folder.join(word);
-    let is_there = !description.folder.as_os_str().is_empty() && path.is_file();
+    let path = description.directory.join(word);
+    let is_there = !description.directory.as_os_str().is_empty() && path.is_file();
     is_there.then_some(path)
 }
 
@@ -312,7 +315,7 @@ pub fn version(
     let path = if is_server {
         program.to_owned()
     } else {
-        find(first, &description.folder, &description.server.paths)?
+        find(first, &description.directory, &description.server.paths)?
     };
     let args = args
         .iter()

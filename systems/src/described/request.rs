@@ -63,12 +63,12 @@ pub struct Request {
     /// How to extract the events of a watch.
     pub events: Option<Events>,
     /// The conditions under which this server is the leader.
-    #[serde(rename = "is-leader", alias = "leads")]
-    pub leads: Option<Conditions>,
+    #[serde(alias = "leads")]
+    pub is_leader: Option<Conditions>,
     /// A selector for each status field that the response reports.
-    #[serde(rename = "reports", alias = "tells")]
+    #[serde(alias = "tells")]
     #[schemars(schema_with = "super::description::schema::status_fields")]
-    pub tells: BTreeMap<super::status::StatusField, Selector>,
+    pub reports: BTreeMap<super::status::StatusField, Selector>,
 }
 
 /// A single item or a list of items.

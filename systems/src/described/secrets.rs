@@ -225,7 +225,7 @@ impl Description {
             return Ok(self);
         }
         let mut description = Self::parse(&text, &self.system)?;
-        description.folder.clone_from(&self.folder);
+        description.directory.clone_from(&self.directory);
         description.expand_here();
         Ok(Box::leak(Box::new(description)))
     }
@@ -234,9 +234,9 @@ impl Description {
     pub fn mentioned_files(&self, settings: &BTreeMap<String, String>) -> BTreeSet<PathBuf> {
         let mut files = BTreeSet::from_iter(settings.values().map(PathBuf::from));
         files.retain(|path| path.is_absolute() && path.is_file());
-        if self.folder != Path::new("") {
+        if self.directory != Path::new("") {
             let named = programs::named_files(self, settings).into_iter();
-            files.extend(named.map(|path| self.folder.join(path)));
+            files.extend(named.map(|path| self.directory.join(path)));
             files.extend(programs::node_files(self, settings).unwrap_or_default());
             files.extend(programs::own_files(
                 self,

@@ -150,7 +150,7 @@ fn parse_size(text: &str) -> Option<u64> {
 #[async_trait]
 impl Snapshots for Described {
     fn rules(&self) -> SnapshotRules {
-        let section = self.extensions.snapshots.clone().unwrap_or_default();
+        let section = self.description.snapshots.clone().unwrap_or_default();
         let settings = self.deployment.settings.lock();
         let retained = section
             .retains
@@ -171,21 +171,21 @@ impl Snapshots for Described {
     }
 
     async fn take(&self, node: &NodeId) -> Result<()> {
-        let Some(section) = &self.extensions.snapshots else {
+        let Some(section) = &self.description.snapshots else {
             return Ok(());
         };
         let node = self.deployment.on(node)?;
         let result = self
-            .perform(node, TAKE, &section.take.0, self.answers_within())
+            .perform(node, TAKE, &section.take.0, self.startup_timeout())
             .await;
         self.failed_steps
             .record_optional(TAKE, result.map_err(Into::into))
     }
 
     async fn repair(&self, node: &NodeId) -> Result<()> {
-        let section = self.extensions.snapshots.as_ref();
+        let section = self.description.snapshots.as_ref();
         let steps = section.map_or(&[][..], Section::repair_steps);
-        self.perform_on(node, REPAIR, steps, self.answers_within())
+        self.perform_on(node, REPAIR, steps, self.startup_timeout())
             .await
     }
 }

@@ -26,8 +26,8 @@ pub enum StatusField {
     /// The last log index.
     LastIndex,
     /// Number of snapshots installed since the server started.
-    #[serde(rename = "snapshots-installed", alias = "images-received")]
-    ImagesReceived,
+    #[serde(alias = "images-received")]
+    SnapshotsInstalled,
     /// Number of checkpoints written since the server started.
     CheckpointsWritten,
     /// Time since the server started, in milliseconds.
@@ -47,11 +47,11 @@ pub(super) fn only_counts(request: &Request) -> bool {
     let is_counter = |field: &StatusField| {
         matches!(
             field,
-            StatusField::ImagesReceived | StatusField::CheckpointsWritten
+            StatusField::SnapshotsInstalled | StatusField::CheckpointsWritten
         )
     };
-    let decides_nothing = request.leads.is_none() && request.fail.0.is_empty();
-    decides_nothing && !request.tells.is_empty() && request.tells.keys().all(is_counter)
+    let decides_nothing = request.is_leader.is_none() && request.fail.0.is_empty();
+    decides_nothing && !request.reports.is_empty() && request.reports.keys().all(is_counter)
 }
 
 /// The status of one server, assembled from its responses.
@@ -64,7 +64,7 @@ pub struct ReportedStatus {
 impl ReportedStatus {
     /// Adds the fields of one response.
     pub fn add(&mut self, request: &Request, response: &ServerResponse, resolver: &dyn Resolver) {
-        if let Some(leads) = &request.leads {
+        if let Some(leads) = &request.is_leader {
             let role = if leads.hold(response, resolver) {
                 "leader"
             } else {
@@ -72,7 +72,7 @@ impl ReportedStatus {
             };
             self.status.role = role.into();
         }
-        for (field, selector) in &request.tells {
+        for (field, selector) in &request.reports {
             self.set_field(*field, selector, response);
         }
     }
@@ -90,7 +90,7 @@ impl ReportedStatus {
             StatusField::FirstIndex => status.first_index = number(),
             StatusField::LastIndex => status.last_index = number(),
             // Described stores count from the start of the process.
-            StatusField::ImagesReceived => status.snapshots_installed = number(),
+            StatusField::SnapshotsInstalled => status.snapshots_installed = number(),
             StatusField::CheckpointsWritten => status.checkpoints_written = number(),
             StatusField::UptimeMs => status.uptime_ms = number().unwrap_or_default(),
         }

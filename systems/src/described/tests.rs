@@ -55,7 +55,8 @@ fn a_description_error_has_its_location_and_the_allowed_values() {
         let error = refusal(&format!("{HEAD}{rest}"));
         assert!(error.contains(expected), "{rest}: {error}");
     }
-    let first = "system: a\nport: 80\nserver: {addresses: own, start: [a, '{first.addr}:80']}\n";
+    let first =
+        "system: a\nport: 80\nserver: {addresses: per-peer, start: [a, '{first.addr}:80']}\n";
     let error = refusal(first);
     assert!(
         error.contains("reach the first one at `{first:PORT}`"),
@@ -235,6 +236,6 @@ fn a_relative_program_of_a_library_becomes_absolute() {
     };
     let text = "system: a\nlibrary: {program: [a], operations: [read, write]}";
     let description = Box::leak(Box::new(Description::parse(text, "a.yaml").unwrap()));
-    let program = Described::at(description, options, false).unwrap().program;
+    let program = Described::new(description, options, false).unwrap().program;
     assert!(program.is_absolute() && program.is_file(), "{program:?}");
 }

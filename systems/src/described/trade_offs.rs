@@ -1,7 +1,7 @@
 //! The section `trade-offs` of a description: anomalies that the store documents, and that an exploration should not stop at.
 
 use super::description::DurationField;
-use crate::internal::{self, PermittedAnomaly};
+use crate::PermittedAnomaly;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -41,14 +41,14 @@ impl TradeOff {
         self.anomaly == PermittedAnomaly::StaleRead && self.during.is_none()
     }
 
-    pub fn summary(&self, name: &str) -> internal::TradeOff {
+    pub fn summary(&self, name: &str) -> crate::TradeOff {
         let kinds = self.during.iter().flatten().map(|fault| match fault {
             Fault::Partition => "partition",
             Fault::Pause => "pause",
             Fault::Hold => "hold",
             Fault::SlowLink => "slow-link",
         });
-        internal::TradeOff {
+        crate::TradeOff {
             name: name.to_owned(),
             about: self.about.clone(),
             source: self.source.clone(),
@@ -62,13 +62,16 @@ impl TradeOff {
 
 #[cfg(test)]
 mod tests {
-    use crate::described::description::Extensions;
+    use crate::described::Description;
 
     #[test]
     fn only_a_stale_read_needs_its_faults() {
         let parse = |fields| {
-            let text = format!("trade-offs: {{lease: {{about: a, source: b, {fields}}}}}");
-            Extensions::parse(&text, "store.yaml")
+            let text = format!(
+                "system: a\nlibrary: {{program: [a], operations: [read]}}\n\
+                 trade-offs: {{lease: {{about: a, source: b, {fields}}}}}"
+            );
+            Description::parse(&text, "store.yaml")
         };
         let error = parse("anomaly: stale-read").unwrap_err().to_string();
         assert!(error.contains("needs `during`"), "{error}");

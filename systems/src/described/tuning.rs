@@ -14,7 +14,7 @@ use super::steps::{self, Steps};
 use super::template::{Check, Placeholder, Resolver, Template, fill_all};
 use super::{Described, NodeContext, operations, redis};
 use crate::backups::Backup;
-use crate::{Error, LogFiles, Result, Tunable};
+use crate::{BulkWrites, Error, LogFiles, Result, Tunable};
 use async_trait::async_trait;
 use checker::Op;
 use files::{FilePattern, MatchedFile};
@@ -297,22 +297,22 @@ fn write_resolver(write: &Op) -> impl Resolver {
 
 impl Described {
     fn grpc(&self) -> Option<&grpc::Section> {
-        self.extensions.tuning.as_ref()?.grpc.as_ref()
+        self.description.tuning.as_ref()?.grpc.as_ref()
     }
 
     fn pipeline(&self) -> Option<&pipeline::Section> {
-        self.extensions.tuning.as_ref()?.pipeline.as_ref()
+        self.description.tuning.as_ref()?.pipeline.as_ref()
     }
+}
 
-    /// Returns the name of the protocol of [`Self::fast_writer`].
-    pub(super) fn fast_protocol(&self) -> Option<&'static str> {
+impl BulkWrites for Described {
+    fn protocol(&self) -> Option<&'static str> {
         self.grpc()
             .map(|_| "gRPC")
             .or_else(|| self.pipeline()?.protocol_name())
     }
 
-    /// Returns a client that only writes, if the description has `grpc` or `pipeline`.
-    pub(super) fn fast_writer(&self, id: &NodeId) -> Option<Box<dyn crate::Client>> {
+    fn writer(&self, id: &NodeId) -> Option<Box<dyn crate::Client>> {
         let (node, pools) = (self.deployment.on(id).ok()?, &self.bulk_connections);
         if let Some(grpc) = self.grpc() {
             return Some(Box::new(grpc::Writer::new(
@@ -331,7 +331,7 @@ impl Described {
 #[async_trait]
 impl Tunable for Described {
     fn store_default(&self, setting: &str) -> Option<String> {
-        let section = self.extensions.tuning.as_ref()?;
+        let section = self.description.tuning.as_ref()?;
         // Finding the version may run the server's program.
         let has_versions = section
             .store_defaults_since
@@ -342,12 +342,12 @@ impl Tunable for Described {
     }
 
     async fn inspect_log(&self, id: &NodeId) -> Result<LogFiles> {
-        match &self.extensions.tuning {
+        match &self.description.tuning {
             Some(section) => {
                 section
                     .inspect_log(
                         &self.deployment.on(id)?,
-                        self.deployment.installation.elsewhere,
+                        self.deployment.installation.is_remote,
                     )
                     .await
             }
@@ -356,12 +356,12 @@ impl Tunable for Described {
     }
 
     fn log_files(&self, data: &Path) -> LogFiles {
-        let section = self.extensions.tuning.as_ref();
+        let section = self.description.tuning.as_ref();
         section.map_or_else(LogFiles::default, |section| section.log_files(data))
     }
 
     fn backup_file(&self) -> Option<&str> {
-        self.extensions.tuning.as_ref()?.backup_file.as_deref()
+        self.description.tuning.as_ref()?.backup_file.as_deref()
     }
 
     async fn import_backup(&self, file: &Path) -> Result<Backup> {
@@ -372,7 +372,7 @@ impl Tunable for Described {
     }
 
     async fn restore_unchanged(&self, backup: &Backup) -> Result<bool> {
-        let section = self.extensions.tuning.as_ref();
+        let section = self.description.tuning.as_ref();
         let Some(section) = section.filter(|section| !section.restore.0.is_empty()) else {
             return Ok(false);
         };
@@ -382,14 +382,14 @@ impl Tunable for Described {
     }
 
     async fn prepare_copy(&self, id: &NodeId, timeout: Duration) -> Result<()> {
-        let section = self.extensions.tuning.as_ref();
+        let section = self.description.tuning.as_ref();
         let commands = section.map_or(&[][..], |section| &section.prepare_copy.0);
         let node = self.deployment.on(id)?;
         Ok(self.perform(node, PREPARE_COPY, commands, timeout).await?)
     }
 
     async fn count_keys(&self, id: &NodeId) -> Result<Option<u64>> {
-        let section = self.extensions.tuning.as_ref();
+        let section = self.description.tuning.as_ref();
         let request = section.and_then(|section| section.key_count.as_ref());
         let Some((request, selector)) =
             request.and_then(|request| Some((request, request.value.as_ref()?)))
@@ -411,7 +411,7 @@ impl Tunable for Described {
     fn batch_size(&self) -> Option<usize> {
         match self.grpc() {
             Some(grpc) if grpc.batch.is_some() => Some(grpc.batch_size),
-            _ => Some(self.extensions.tuning.as_ref()?.batch.as_ref()?.size),
+            _ => Some(self.description.tuning.as_ref()?.batch.as_ref()?.size),
         }
     }
 
@@ -428,7 +428,7 @@ impl Tunable for Described {
             });
         }
         let failed = |why: String| Error::Failed(format!("{id}: tuning.batch: {why}"));
-        let section = self.extensions.tuning.as_ref();
+        let section = self.description.tuning.as_ref();
         let batch = section.and_then(|section| section.batch.as_ref());
         let batch = batch.ok_or_else(|| failed("it is not in the description".into()))?;
         let (node, request) = (self.deployment.on(id)?, &batch.request);
@@ -466,10 +466,7 @@ mod tests {
             "{{system: a, port: 1, server: {{start: [a]}}, operations: {{read: {{get: /}}}}, \
              settings: {{every: {{default: 1, to: 9, help: h}}}}, tuning: {section}}}"
         );
-        Ok(Description::parse(&text, "a.yaml")?
-            .extensions()
-            .tuning
-            .unwrap())
+        Ok(Description::parse(&text, "a.yaml")?.tuning.unwrap())
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use super::description::{EmptyResolver, Setting};
 use super::template::Template;
-use crate::internal::Argument;
+use crate::Argument;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use std::collections::BTreeMap;

@@ -142,7 +142,7 @@ impl Image {
             digest: record.digest.clone(),
             root: dir.join("root"),
             configuration,
-            processor: parsed.architecture.map(|name| linux_arch(&name).to_owned()),
+            architecture: parsed.architecture.map(|name| linux_arch(&name).to_owned()),
             defaults: parsed.config.unwrap_or_default(),
             _lock: config_lock,
         })
@@ -189,12 +189,12 @@ fn add(
     progress: &dyn Fn(&str),
 ) -> io::Result<(String, Option<String>)> {
     let (store, manifest): (Box<dyn Store + '_>, Manifest) = match source {
-        Source::Folder(path) if !path.is_dir() => {
+        Source::Directory(path) if !path.is_dir() => {
             return Err(io::Error::other(
                 "it is not a directory; use `image` for an archive",
             ));
         }
-        Source::Folder(path) => {
+        Source::Directory(path) => {
             progress(&format!("copying it to {}", cache.display()));
             let (files, packed) = (Tree::from_path(path)?, work_dir.join("packed"));
             let configuration = format!(

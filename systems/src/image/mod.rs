@@ -26,7 +26,7 @@ pub enum Source {
     Saved(PathBuf, Option<String>),
     Registry(String),
     /// A directory that is used as the root file system.
-    Folder(PathBuf),
+    Directory(PathBuf),
 }
 
 /// An unpacked image.
@@ -40,7 +40,7 @@ pub struct Image {
     /// The file whose hash is the id.
     pub configuration: PathBuf,
     /// The CPU architecture, as `uname -m` prints it.
-    pub processor: Option<String>,
+    pub architecture: Option<String>,
     pub defaults: Defaults,
     /// Holds a shared lock that keeps the image in the cache.
     _lock: File,
@@ -80,7 +80,7 @@ impl Source {
 
     pub fn path(&self) -> Option<&Path> {
         match self {
-            Self::Saved(path, _) | Self::Folder(path) => Some(path),
+            Self::Saved(path, _) | Self::Directory(path) => Some(path),
             Self::Registry(_) => None,
         }
     }

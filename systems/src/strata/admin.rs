@@ -35,13 +35,18 @@ enum Refusal {
 
 #[async_trait]
 impl Admin for Strata {
-    async fn transfer_leadership(&self, to: Option<&NodeId>, limit: Duration) -> Result<()> {
+    async fn transfer_leadership(
+        &self,
+        to: Option<&NodeId>,
+        limit: Duration,
+    ) -> Result<Option<String>> {
         let body = match to {
             Some(node) => json!({ "to": self.member(node)?.number }),
             None => json!({}),
         };
         let (shard, deadline) = (self.shards.in_use(), Instant::now() + limit);
-        self.administer(TRANSFER, body, shard, deadline).await
+        self.administer(TRANSFER, body, shard, deadline).await?;
+        Ok(None)
     }
 
     async fn remove_member(&self, id: &NodeId, limit: Duration) -> Result<()> {

@@ -1,5 +1,6 @@
+use crate::strata::Strata;
 use crate::strata::tests::FakeCluster;
-use crate::{Admin, Servers, Strata};
+use crate::{Admin, Servers};
 use std::sync::Arc;
 use std::time::Duration;
 use testbed::NodeId;

@@ -87,7 +87,7 @@ impl Archive for Strata {
         let url = url.ok_or_else(|| {
             Error::Failed("strata has no archive; enable one with --set archive=folder".into())
         })?;
-        node.remove_folder(&data_dir(node.as_ref())).await?;
+        node.remove_dir(&data_dir(node.as_ref())).await?;
         let started_at = Instant::now();
         let process = node.spawn(&self.restore_program(&member, url)).await?;
         node.await_state(&process, ProcessState::Gone, limit)

@@ -44,7 +44,7 @@ impl Client for StrataClient {
         self.perform(op, false, deadline).await
     }
 
-    async fn read_own(&mut self, read: &Op, deadline: Duration) -> Outcome {
+    async fn read_local(&mut self, read: &Op, deadline: Duration) -> Outcome {
         self.perform(read, true, deadline).await
     }
 

@@ -1,22 +1,23 @@
 //! The adapter for strata, the reference system. It runs one `strata serve` per node, and uses its HTTP API.
 //!
-//! [`settings`] lists the options, `client` performs operations, `admin` changes leadership and membership, `status`
-//! polls the servers, `operator` performs tasks, and `shards` assigns objects to shards. Servers are named `n1`, `n2`, ... by their position among
+//! `settings` lists the options, `client` performs operations, `admin` changes leadership and membership, `status`
+//! polls the servers, `maintenance` performs tasks, and `shards` assigns objects to shards. Servers are named `n1`, `n2`, ... by their position among
 //! the nodes, and use the same names to report their leader.
 
 mod admin;
 mod archive;
 mod client;
+mod configuration;
+mod contract;
+mod maintenance;
 pub mod operations;
-mod operator;
-pub mod settings;
+pub(crate) mod settings;
 mod shards;
 mod status;
 
-use crate::internal::{Call, Operator};
 use crate::{
-    Admin, Archive, Client, Error, Guarantees, IntervalSetting, Monitor, Processes, Releases,
-    Result, Servers, SettingDoc, System, data_dir,
+    Admin, Archive, BucketUse, Client, Configuration, Contract, Digests, Error, Maintenance,
+    Monitor, ObjectStorage, Processes, Properties, Releases, Result, Servers, System, data_dir,
 };
 use async_trait::async_trait;
 use checker::Op;
@@ -31,6 +32,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use testbed::tracer::Patterns;
 use testbed::{Environment, Node, NodeId, Process, Program};
 use tokio::time::Instant;
 
@@ -39,14 +41,6 @@ pub const NAME: &str = "strata";
 pub const CLIENT_PORT: u16 = 7000;
 /// The port on which servers connect to each other.
 pub const PEER_PORT: u16 = 7001;
-
-/// The options that an exploration draws besides sizes. None of them weakens a guarantee.
-const DRAWN: [(&str, &[&str]); 4] = [
-    ("checkpoint.mode", &["levels", "full", "incremental"]),
-    ("checkpoint.capture", &["cow", "dirty-flush"]),
-    ("transfer.mode", &["delta", "full"]),
-    ("log.retention", &["trailing=100", "discard"]),
-];
 
 /// Interval between readiness checks.
 const READY_POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -90,19 +84,9 @@ struct Member {
 }
 
 impl Strata {
-    /// Creates an adapter whose servers run `binary`. Validates the program and the settings, without modifying
-    /// anything.
-    pub fn new(binary: PathBuf, settings: BTreeMap<String, String>) -> Result<Self> {
-        Self::with_binary(Some(binary), settings)
-    }
-
-    /// Creates an adapter whose servers run the current executable, which must support `strata serve`, as `shakedown`
-    /// does.
-    pub fn built_in(settings: BTreeMap<String, String>) -> Result<Self> {
-        Self::with_binary(None, settings)
-    }
-
-    fn with_binary(binary: Option<PathBuf>, settings: BTreeMap<String, String>) -> Result<Self> {
+    /// Creates an adapter whose servers run `binary`, or else the current executable, which must support `strata serve` as
+    /// `shakedown` does. Validates the program and the settings, without modifying anything.
+    pub fn new(binary: Option<PathBuf>, settings: BTreeMap<String, String>) -> Result<Self> {
         let settings = Settings::parse(&settings)?;
         let binary = binary.as_deref().map(executable).transpose()?;
         Ok(Self {
@@ -191,57 +175,19 @@ impl System for Strata {
         NAME
     }
 
+    fn properties(&self) -> Properties {
+        Properties {
+            protocol: "HTTP/1.1",
+            ..Properties::default()
+        }
+    }
+
     fn supports(&self, op: &Op) -> bool {
         operations::supports(op)
     }
 
-    fn supports_own(&self, read: &Op) -> bool {
+    fn supports_local_read(&self, read: &Op) -> bool {
         self.supports(read)
-    }
-
-    fn guarantees(&self) -> Guarantees {
-        self.settings.lock().guarantees()
-    }
-
-    fn intervals(&self) -> Vec<IntervalSetting> {
-        settings::INTERVALS.to_vec()
-    }
-
-    fn recovery_settings(&self) -> Vec<(&'static str, Vec<String>)> {
-        vec![("load", vec!["first".into()])]
-    }
-
-    fn small_sizes(&self) -> Vec<(&'static str, Vec<String>)> {
-        let segment = vec!["64KiB".into(), "256KiB".into()];
-        vec![
-            ("log.segment", segment),
-            ("transfer.chunk", vec!["16KiB".into()]),
-        ]
-        .into_iter()
-        .chain(
-            DRAWN.map(|(key, values)| (key, values.iter().map(|value| (*value).into()).collect())),
-        )
-        .collect()
-    }
-
-    fn maintenance(&self) -> Vec<&'static str> {
-        self.names()
-    }
-
-    async fn perform_upkeep(&self, task: &str) -> Result<()> {
-        let call = Call {
-            name: task.to_owned(),
-            ..Call::default()
-        };
-        self.perform(&call).await.map(drop)
-    }
-
-    fn operator(&self) -> Option<&dyn Operator> {
-        Some(self)
-    }
-
-    fn settings(&self) -> Vec<SettingDoc> {
-        settings::docs()
     }
 
     async fn setup(&self, env: Arc<dyn Environment>) -> Result<()> {
@@ -252,11 +198,11 @@ impl System for Strata {
             ));
         }
         let mut bucket = None;
-        if self.bucket_use().is_some() {
+        if self.object_storage().is_some() {
             bucket = Some(crate::object_storage::serve(env.as_ref(), Default::default()).await?);
         }
         let installs = env.nodes().iter().map(|node| async move {
-            node.make_folder(&data_dir(node.as_ref())).await?;
+            node.create_dir(&data_dir(node.as_ref())).await?;
             Ok::<_, Error>(match &self.binary {
                 Some(binary) => Some((node.id().clone(), node.install(binary).await?)),
                 None => None,
@@ -312,10 +258,27 @@ impl System for Strata {
         Some(self)
     }
 
-    fn failed_steps(&self) -> Vec<String> {
-        self.bucket()
-            .map(|bucket| bucket.limitations())
-            .unwrap_or_default()
+    fn configuration(&self) -> Option<&dyn Configuration> {
+        Some(self)
+    }
+
+    fn contract(&self) -> Option<&dyn Contract> {
+        Some(self)
+    }
+
+    fn maintenance(&self) -> Option<&dyn Maintenance> {
+        Some(self)
+    }
+
+    fn digests(&self) -> Option<&dyn Digests> {
+        // Another build may lack the route.
+        let is_built_in = self.binary.is_none() && self.releases.new_program().is_none();
+        is_built_in.then_some(self)
+    }
+
+    fn object_storage(&self) -> Option<&dyn ObjectStorage> {
+        let has_bucket = self.settings.lock().archive() == Some(settings::BUCKET_ARCHIVE);
+        has_bucket.then_some(self)
     }
 
     fn archive(&self) -> Option<&dyn Archive> {
@@ -325,6 +288,16 @@ impl System for Strata {
     fn tunable(&self) -> Option<&dyn crate::Tunable> {
         // An archive is state outside the data directories.
         self.archive().is_none().then_some(self)
+    }
+}
+
+impl ObjectStorage for Strata {
+    fn bucket_use(&self) -> BucketUse {
+        BucketUse::default()
+    }
+
+    fn bucket(&self) -> Option<Arc<bucket::Bucket>> {
+        self.deployment.lock().bucket.clone()
     }
 }
 
@@ -356,14 +329,22 @@ impl Servers for Strata {
         self.processes.start(&member.node, &program).await
     }
 
+    fn traced_functions(&self) -> Patterns {
+        // The server may be built into the harness.
+        Patterns {
+            only_crate: Some("strata"),
+            ..Default::default()
+        }
+    }
+
     async fn wipe(&self, id: &NodeId) -> Result<()> {
         let node = self.member(id)?.node;
         self.processes.check_none(id, "removed")?;
         let dir = data_dir(node.as_ref());
         // Record this first: a server with a partly removed directory must not bootstrap a cluster either.
         self.deployment.lock().wiped.insert(id.clone());
-        node.remove_folder(&dir).await?;
-        Ok(node.make_folder(&dir).await?)
+        node.remove_dir(&dir).await?;
+        Ok(node.create_dir(&dir).await?)
     }
 
     fn releases(&self) -> Option<&Releases> {

@@ -65,7 +65,7 @@ impl FakeCluster {
         fs::write(&binary, "#!/bin/sh\n").unwrap();
         fs::set_permissions(&binary, fs::Permissions::from_mode(0o755)).unwrap();
         let settings = settings.iter().map(|(k, v)| (k.to_string(), v.to_string()));
-        let strata = Strata::new(binary, settings.collect()).unwrap();
+        let strata = Strata::new(Some(binary), settings.collect()).unwrap();
         strata.setup(self.clone()).await.unwrap();
         strata
     }
@@ -223,7 +223,7 @@ fn a_missing_or_non_executable_program_is_reported() {
     let root = tempfile::tempdir().unwrap();
     let missing = root.path().join("strata");
     let path = missing.display().to_string();
-    let new = |path: &Path| Strata::new(path.to_owned(), BTreeMap::new());
+    let new = |path: &Path| Strata::new(Some(path.to_owned()), BTreeMap::new());
     assert_eq!(
         refusal(new(&missing)),
         format!("the strata server program {path} does not exist")
@@ -386,10 +386,10 @@ async fn only_the_power_loss_disk_makes_a_kill_lose_data() {
 #[tokio::test]
 async fn every_value_that_an_exploration_draws_is_accepted() {
     let cluster = FakeCluster::new(1).await;
-    for (key, values) in cluster.strata(&[]).await.small_sizes() {
+    for (key, values) in cluster.strata(&[]).await.drawn_settings() {
         for value in values {
             let strata = cluster.strata(&[(key, &value)]).await;
-            assert_eq!(Operator::setting(&strata, key), Some(value));
+            assert_eq!(strata.setting(key), Some(value));
         }
     }
 }

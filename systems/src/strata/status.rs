@@ -116,7 +116,7 @@ impl Monitor for Strata {
         Ok(shards.iter().filter_map(|shard| shard.applied).collect())
     }
 
-    fn tells_log_start(&self) -> bool {
+    fn reports_log_start(&self) -> bool {
         true
     }
 }

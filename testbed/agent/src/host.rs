@@ -107,16 +107,16 @@ impl Host {
                 let bytes = bytes.map_err(|error| Error::Failed(error.to_string()))?;
                 run_blocking_command(move || files::write_synced(&path, &bytes)).await
             }
-            AgentCommand::MakeFolder { path } => {
+            AgentCommand::CreateDir { path } => {
                 run_blocking_command(move || files::create_dir(&path)).await
             }
-            AgentCommand::RemoveFolder { path } => {
+            AgentCommand::RemoveDir { path } => {
                 run_blocking_command(move || files::remove_dir(&path)).await
             }
             AgentCommand::Read {
                 path,
                 offset,
-                most: max_bytes,
+                max_bytes,
             } => {
                 blocking(move || {
                     let bytes = files::read(&path, offset, max_bytes.min(MAX_READ_BYTES))?;
@@ -128,7 +128,7 @@ impl Host {
                 blocking(move || Ok(AgentResponse::Number(files::bytes(&path)?))).await
             }
             AgentCommand::Disk {
-                folder: directory,
+                directory,
                 key,
                 order,
             } => {
@@ -145,7 +145,7 @@ impl Host {
             },
             AgentCommand::Join(links) => self.join(links).await,
             AgentCommand::Cut(peers) => self.change(&peers, rules::cut).await,
-            AgentCommand::Mend(peers) => self.change(&peers, rules::unblock).await,
+            AgentCommand::Restore(peers) => self.change(&peers, rules::unblock).await,
             AgentCommand::Shape { peer, quality } => {
                 let links = self.links.lock().await;
                 let shapes = network(&links)?.shapes.clone();

@@ -60,7 +60,7 @@ enum Command {
     Tunnel { address: std::net::IpAddr },
     /// Unpack the files on standard input into a directory
     #[command(hide = true)]
-    Receive { folder: PathBuf },
+    Receive { directory: PathBuf },
     /// Execute a program inside a container image
     #[command(name = testbed::container::COMMAND, hide = true)]
     InContainer {
@@ -89,13 +89,12 @@ pub struct RunArgs {
     run: String,
     /// Clean up and exit when no controller has been connected for this long
     #[arg(
-        long = "idle-timeout",
-        alias = "patience",
+        long,
         value_name = "TIME",
         default_value = "45s",
         value_parser = text::units::parse_duration
     )]
-    patience: Duration,
+    idle_timeout: Duration,
     /// Keep the uploaded programs for the next run
     #[arg(long)]
     keep_programs: bool,
@@ -111,7 +110,7 @@ impl RunArgs {
             "--run",
             &self.run,
             "--idle-timeout",
-            &format!("{}ns", self.patience.as_nanos()),
+            &format!("{}ns", self.idle_timeout.as_nanos()),
         ]);
         command.args(self.keep_programs.then_some("--keep-programs"));
         testbed::process::close_files_on_exec(command.process_group(0));
@@ -155,7 +154,7 @@ fn run() -> Result<()> {
             tracing_subscriber::fmt().with_ansi(false).init();
             let _host_lock = leftovers::hold(&args.base, &args.run)?;
             let dir = leftovers::run_dir(&args.base, &args.run)?;
-            let idle_timeout = args.patience;
+            let idle_timeout = args.idle_timeout;
             let run_daemon = || -> Result<()> {
                 leftovers::undo(&args.base)?;
                 leftovers::remove_others(&args.base, &dir)?;
@@ -183,7 +182,7 @@ fn run() -> Result<()> {
             runtime.shutdown_background();
             served.context("the tunnel was closed")
         }
-        Command::Receive { folder: directory } => {
+        Command::Receive { directory } => {
             testbed::tree::receive(std::io::stdin().lock(), &directory)
                 .with_context(|| directory.display().to_string())
         }

@@ -49,7 +49,7 @@ pub fn watch(args: &RunArgs) -> Result<()> {
     if dir.exists() {
         drop(host_lock);
         // The controller may continue with another agent, which needs the servers' data.
-        testbed::process::within(args.patience, POLL_INTERVAL, || !dir.exists());
+        testbed::process::within(args.idle_timeout, POLL_INTERVAL, || !dir.exists());
         host_lock = match leftovers::hold(&args.base, &args.run) {
             Ok(host_lock) => host_lock,
             // Another agent holds the lock, or the base directory is gone.

@@ -36,7 +36,7 @@ impl Connection {
             .arg("attach")
             .arg("--base")
             .arg(base)
-            .args(["--run", "a-run", "--patience", idle_timeout])
+            .args(["--run", "a-run", "--idle-timeout", idle_timeout])
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()
@@ -257,7 +257,7 @@ fn files_are_read_in_chunks_that_fit_into_a_line() {
     let command = AgentCommand::Read {
         path,
         offset: Some(5),
-        most: u64::MAX,
+        max_bytes: u64::MAX,
     };
     let AgentResponse::Bytes(text) = connection.send_command(command).unwrap() else {
         panic!("no bytes")

@@ -71,10 +71,10 @@ const WRITEBACK_DELAY: Duration = Duration::from_secs(30 + 5);
 const PROBE_PREFIX: &str = ".probe-";
 
 #[derive(Debug, thiserror::Error)]
-#[error("{}: {what}: {source}", .folder.display())]
+#[error("{}: {what}: {source}", .directory.display())]
 pub struct Error {
     /// The directory.
-    pub folder: PathBuf,
+    pub directory: PathBuf,
     pub what: &'static str,
     pub source: io::Error,
 }
@@ -114,7 +114,7 @@ impl Disk {
     /// Mounts a disk over a directory and serves the directory's contents.
     pub fn mount(dir: &Path) -> Result<Self, Error> {
         let io_error = |source| Error {
-            folder: dir.to_owned(),
+            directory: dir.to_owned(),
             what: "mount the fault-injecting file system",
             source,
         };
@@ -150,7 +150,7 @@ impl Disk {
     }
 
     /// Returns the number of requests that the current fault has affected.
-    pub fn met(&self) -> u64 {
+    pub fn affected_requests(&self) -> u64 {
         self.state.fault_hits()
     }
 
@@ -377,13 +377,9 @@ impl Disk {
         }
     }
 
-    /// Flips one bit at each of `count` offsets that hold data. Call it only while no process uses the disk.
-    pub fn corrupt(&self, seed: u64, count: usize) -> Result<Vec<Flip>, Error> {
-        self.corrupt_among(seed, count, &|_| true)
-    }
-
-    /// Like [`Disk::corrupt`], but only in the files whose paths, relative to the disk's root, satisfy `among`.
-    pub fn corrupt_among(
+    /// Flips one bit at each of `count` offsets that hold data, in the files whose paths, relative to the disk's root, satisfy
+    /// `among`. Call it only while no process uses the disk.
+    pub fn corrupt(
         &self,
         seed: u64,
         count: usize,
@@ -414,7 +410,7 @@ impl Disk {
 
     fn io_error(&self, what: &'static str, source: io::Error) -> Error {
         Error {
-            folder: self.dir.clone(),
+            directory: self.dir.clone(),
             what,
             source,
         }

@@ -124,7 +124,7 @@ impl Extent {
 pub struct TornWrite {
     pub seed: u64,
     /// Sector size: the number of bytes that are written atomically. It is the page size or a divisor of it.
-    pub piece: u64,
+    pub sector_bytes: u64,
     /// Whether an arbitrary subset of a file's changed sectors survives, instead of a prefix.
     pub reorders: bool,
 }
@@ -354,12 +354,16 @@ impl Unsynced {
         }
         let bytes = file.metadata()?.len();
         let read = |from: u64| {
-            let mut now = vec![0; tear.piece.min(bytes - from) as usize];
+            let mut now = vec![0; tear.sector_bytes.min(bytes - from) as usize];
             file.read_exact_at(&mut now, from).map(|()| now)
         };
         let mut changed = Vec::new();
-        for from in (0..bytes).step_by(tear.piece as usize) {
-            if self.overlapping(from, from + tear.piece).next().is_some() {
+        for from in (0..bytes).step_by(tear.sector_bytes as usize) {
+            if self
+                .overlapping(from, from + tear.sector_bytes)
+                .next()
+                .is_some()
+            {
                 let now = read(from)?;
                 if self.disk_content(from, &now) != now {
                     changed.push(from);

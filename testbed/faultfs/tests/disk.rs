@@ -202,20 +202,20 @@ fn each_fault_affects_its_operations_until_it_is_cleared() {
     // Overwriting in place needs no space.
     let overwriter = OpenOptions::new().write(true).open(&path).unwrap();
     overwriter.write_all_at(b"C", 0).unwrap();
-    assert_eq!(disk.met(), 4);
+    assert_eq!(disk.affected_requests(), 4);
     assert_eq!(disk.probe().unwrap_err().kind(), ErrorKind::StorageFull);
 
     disk.set_fault(DiskFault::Errors);
     file.write_all(b"more").unwrap();
     assert_eq!(file.sync_data().unwrap_err().raw_os_error(), Some(5));
-    assert_eq!(disk.met(), 1);
+    assert_eq!(disk.affected_requests(), 1);
 
     let slowdown = Duration::from_millis(60);
     disk.set_fault(DiskFault::Slow(slowdown));
     let start = Instant::now();
     file.sync_data().unwrap();
     assert!(start.elapsed() >= slowdown);
-    assert_eq!(disk.met(), 1);
+    assert_eq!(disk.affected_requests(), 1);
 
     assert!(disk.probe().unwrap() >= slowdown);
 
@@ -237,7 +237,7 @@ fn flipped_bits_are_visible_immediately() {
     let read = || fs::read(dir.path().join("file")).unwrap();
     let corrupt_bytes = || read().iter().filter(|byte| **byte != b'a').count();
     assert_eq!(corrupt_bytes(), 0);
-    let flips = disk.corrupt(1, 2).unwrap();
+    let flips = disk.corrupt(1, 2, &|_| true).unwrap();
     assert_eq!((flips.len(), corrupt_bytes()), (2, 2));
     disk.repair(&flips).unwrap();
     assert_eq!(corrupt_bytes(), 0);
@@ -252,7 +252,7 @@ fn a_request_to_a_hung_disk_resumes_when_the_fault_is_cleared() {
     disk.set_fault(DiskFault::Slow(slowdown));
     std::thread::scope(|scope| {
         let probe = scope.spawn(|| disk.probe());
-        while disk.met() == 0 && !probe.is_finished() {
+        while disk.affected_requests() == 0 && !probe.is_finished() {
             std::thread::sleep(Duration::from_millis(10));
         }
         assert!(!probe.is_finished());
@@ -344,7 +344,7 @@ fn no_part_of_dropped_data_survives_a_torn_power_loss_during_the_error() {
     drop(log);
     let tear = faultfs::TornWrite {
         seed: 1,
-        piece: 512,
+        sector_bytes: 512,
         reorders: true,
     };
     assert_eq!(disk.tear(tear).unwrap(), (20_000, 0));
@@ -361,7 +361,7 @@ fn segments_of_one_log_tear_independently_and_repeatably() {
         }
         let tear = faultfs::TornWrite {
             seed,
-            piece: 512,
+            sector_bytes: 512,
             reorders: false,
         };
         disk.tear(tear).unwrap();

@@ -150,7 +150,7 @@ impl Network for Fabric {
         Ok(Instant::now())
     }
 
-    async fn mend(&self, from: &NodeId, to: &NodeId) -> Result<()> {
+    async fn restore(&self, from: &NodeId, to: &NodeId) -> Result<()> {
         self.link(from, to)?.heal();
         Ok(())
     }

@@ -322,12 +322,12 @@ impl Network for Fabric {
         Ok(Instant::now())
     }
 
-    async fn mend(&self, from: &NodeId, to: &NodeId) -> Result<()> {
+    async fn restore(&self, from: &NodeId, to: &NodeId) -> Result<()> {
         self.link(from, to)?.heal();
         Ok(())
     }
 
-    async fn reset_until_mended(&self, from: &NodeId, to: &NodeId) -> Result<bool> {
+    async fn reset_until_restored(&self, from: &NodeId, to: &NodeId) -> Result<bool> {
         self.link(from, to)?.reset_until_healed();
         Ok(true)
     }

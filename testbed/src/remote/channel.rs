@@ -55,7 +55,7 @@ pub struct Stream {
     pub from: Box<dyn AsyncRead + Send + Unpin>,
     pub to: Box<dyn AsyncWrite + Send + Unpin>,
     /// The agent's standard error. It is complete once `from` has reached its end.
-    pub said: RemoteStderr,
+    pub stderr: RemoteStderr,
 }
 
 /// Sends a request, and unwraps the expected variant of the response.
@@ -172,14 +172,16 @@ impl Channel {
     }
 
     /// Returns the intervals without a connection so far.
-    pub fn gaps(&self) -> Vec<ConnectionOutage> {
+    pub fn outages(&self) -> Vec<ConnectionOutage> {
         lock(&self.shared.gaps).clone()
     }
 
     /// Returns whether the machine has discarded the run, or has been unreachable for so long that it must have.
     pub fn is_abandoned(&self) -> bool {
         let is_final = |outage: &ConnectionOutage| {
-            outage.back.is_none() && !outage.asked_for && outage.lost.elapsed() >= RECONNECT_TIMEOUT
+            outage.back.is_none()
+                && !outage.is_requested
+                && outage.lost.elapsed() >= RECONNECT_TIMEOUT
         };
         lock(&self.shared.lost).is_some() || lock(&self.shared.gaps).last().is_some_and(is_final)
     }
@@ -471,11 +473,7 @@ async fn handshake(
     stream: Stream,
     shared: &Shared,
 ) -> std::result::Result<(Connection, Facts), String> {
-    let Stream {
-        from,
-        to,
-        said: stderr,
-    } = stream;
+    let Stream { from, to, stderr } = stream;
     let limit = if lock(&shared.agent).is_some() {
         HANDSHAKE_TIMEOUT
     } else {
@@ -579,7 +577,7 @@ async fn maintain_connection(
             lost: Instant::now(),
             back: None,
             why,
-            asked_for: shared.resetting.swap(false, Ordering::Relaxed),
+            is_requested: shared.resetting.swap(false, Ordering::Relaxed),
         });
         let mut pause = INITIAL_BACKOFF;
         established = loop {

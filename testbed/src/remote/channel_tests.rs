@@ -16,7 +16,7 @@ impl Host for FakeHost {
         Ok(Stream {
             from: Box::new(from),
             to: Box::new(to),
-            said: Arc::new(Mutex::new("no room for a log".into())),
+            stderr: Arc::new(Mutex::new("no room for a log".into())),
         })
     }
 
@@ -155,7 +155,7 @@ async fn a_lost_connection_is_restored_and_requests_are_resent() {
     };
     let (response, mut second) = tokio::join!(channel.call(AgentCommand::Clock, LIMIT), disconnect);
     assert!(matches!(response.unwrap(), AgentResponse::Number(5)));
-    let gaps = channel.gaps();
+    let gaps = channel.outages();
     assert!(gaps.len() == 1 && gaps[0].back.is_some(), "{gaps:?}");
     assert!(gaps[0].why.ends_with(AGENT_REPLACED), "{gaps:?}");
     assert_eq!(channel.agent(), Some(("one".into(), 8)));
@@ -242,7 +242,7 @@ async fn a_machine_that_has_discarded_the_run_can_no_longer_take_part() {
     }
     let error = channel.call(AgentCommand::Clock, LIMIT).await.unwrap_err();
     assert_eq!(error.to_string(), format!("n1: {RUN_DISCARDED}"));
-    assert!(channel.gaps()[0].why.ends_with(RUN_DISCARDED));
+    assert!(channel.outages()[0].why.ends_with(RUN_DISCARDED));
     // The request to shut down is still allowed.
     let responding = async {
         let last = second.request().await;

@@ -30,7 +30,7 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 #[serde(rename_all = "kebab-case")]
 pub enum DiskCommand {
     /// Sets the disk fault.
-    Trouble(DiskFault),
+    SetFault(DiskFault),
     Met,
     Probe,
     LosePower,
@@ -49,7 +49,7 @@ pub enum DiskCommand {
 /// A call of a method of [`Disk`] that [`DiskCommand`] lacks. Repeating it after a lost reply is harmless.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct DiskRequest {
-    folder: PathBuf,
+    directory: PathBuf,
     method: Method,
 }
 
@@ -126,13 +126,13 @@ impl AgentDisk {
             return Ok(response.clone());
         }
         let response = match order {
-            DiskCommand::Trouble(fault) => json!(disk.set_trouble(fault)),
-            DiskCommand::Met | DiskCommand::Probe => json!(disk.met()),
+            DiskCommand::SetFault(fault) => json!(disk.set_fault(fault)),
+            DiskCommand::Met | DiskCommand::Probe => json!(disk.affected_requests()),
             DiskCommand::LosePower => json!(disk.lose_power()?),
             DiskCommand::Tear(tear) => json!(disk.tear(tear)?),
             DiskCommand::Files => {
                 let files = Mutex::new(BTreeSet::new());
-                disk.corrupt_among(0, 0, &|file| {
+                disk.corrupt(0, 0, &|file| {
                     lock(&files).insert(file.display().to_string())
                 })?;
                 json!(files)
@@ -141,7 +141,7 @@ impl AgentDisk {
                 seed,
                 places: count,
                 files,
-            } => json!(disk.corrupt_among(seed, count, &|file| files.contains(file))?),
+            } => json!(disk.corrupt(seed, count, &|file| files.contains(file))?),
             DiskCommand::Repair(flips) => json!(disk.repair(&flips)?),
         };
         responses.insert(key, response.clone());
@@ -158,10 +158,10 @@ impl AgentDisk {
         let disk = match request.method {
             Method::Unmount => return Ok(Json::Null),
             Method::MountThrottled(bytes_per_s, latency) => self
-                .mounted_with(request.folder, |directory| {
+                .mounted_with(request.directory, |directory| {
                     crate::disk::mount_throttled(directory, bytes_per_s, latency)
                 })?,
-            _ => self.mounted(request.folder)?,
+            _ => self.mounted(request.directory)?,
         };
         Ok(match request.method {
             Method::MountThrottled(..) | Method::Unmount => Json::Null,
@@ -215,7 +215,7 @@ impl AgentDisk {
     /// Clears the disk fault, so that processes that are blocked on the disk can exit.
     pub fn clear_fault(&self) {
         if let Some((_, disk)) = lock(&self.mounted).as_ref() {
-            disk.set_trouble(DiskFault::None);
+            disk.set_fault(DiskFault::None);
         }
     }
 
@@ -261,7 +261,7 @@ impl RemoteDisk {
         latency: Duration,
     ) -> Result<Self> {
         let request = DiskRequest {
-            folder: directory.clone(),
+            directory: directory.clone(),
             method: Method::MountThrottled(bytes_per_s, latency),
         };
         channel.request_disk(request, TIMEOUT).await?;
@@ -277,13 +277,7 @@ impl RemoteDisk {
         if let Some(method) = filesystem {
             let directory = self.directory.clone();
             self.channel
-                .request_disk(
-                    DiskRequest {
-                        folder: directory,
-                        method,
-                    },
-                    TIMEOUT,
-                )
+                .request_disk(DiskRequest { directory, method }, TIMEOUT)
                 .await?;
         }
         Ok(())
@@ -298,7 +292,7 @@ impl RemoteDisk {
             AgentResponse::Disk,
             self.channel,
             AgentCommand::Disk {
-                folder: directory,
+                directory,
                 key,
                 order
             },
@@ -317,13 +311,9 @@ impl RemoteDisk {
 
     fn call<T: DeserializeOwned>(&self, method: Method) -> Result<T> {
         let directory = self.directory.clone();
-        let response = self.channel.request_disk(
-            DiskRequest {
-                folder: directory,
-                method,
-            },
-            TIMEOUT,
-        );
+        let response = self
+            .channel
+            .request_disk(DiskRequest { directory, method }, TIMEOUT);
         match self.wait(response.boxed())? {
             AgentResponse::Disk(value) => serde_json::from_value(value).ok(),
             _ => None,
@@ -344,14 +334,14 @@ impl Drop for RemoteDisk {
 }
 
 impl Disk for RemoteDisk {
-    fn set_trouble(&self, fault: DiskFault) {
+    fn set_fault(&self, fault: DiskFault) {
         // The probe that follows detects a failure.
-        if let Err(error) = self.order::<()>(DiskCommand::Trouble(fault)) {
+        if let Err(error) = self.order::<()>(DiskCommand::SetFault(fault)) {
             tracing::warn!(%error, ?fault, "cannot set the fault of a remote disk");
         }
     }
 
-    fn met(&self) -> u64 {
+    fn affected_requests(&self) -> u64 {
         self.order(DiskCommand::Met).unwrap_or_default()
     }
 
@@ -370,12 +360,7 @@ impl Disk for RemoteDisk {
         self.order(DiskCommand::Tear(tear))
     }
 
-    fn corrupt_among(
-        &self,
-        seed: u64,
-        count: usize,
-        among: &dyn Fn(&Path) -> bool,
-    ) -> Result<Vec<Flip>> {
+    fn corrupt(&self, seed: u64, count: usize, among: &dyn Fn(&Path) -> bool) -> Result<Vec<Flip>> {
         let mut files: BTreeSet<PathBuf> = self.order(DiskCommand::Files)?;
         files.retain(|file| among(file));
         self.order(DiskCommand::Corrupt {

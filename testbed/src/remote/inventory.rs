@@ -181,7 +181,7 @@ const DEFAULT_KEYS: [&str; 3] = ["id_ed25519", "id_ecdsa", "id_rsa"];
 pub struct Home {
     pub user: String,
     /// The user's home directory.
-    pub folder: PathBuf,
+    pub directory: PathBuf,
 }
 
 impl Home {
@@ -194,18 +194,18 @@ impl Home {
         };
         Self {
             user: variable("USER").unwrap_or_else(|| "root".into()),
-            folder: variable("HOME").unwrap_or_else(|| "/root".into()).into(),
+            directory: variable("HOME").unwrap_or_else(|| "/root".into()).into(),
         }
     }
 
     fn ssh(&self, file: &str) -> PathBuf {
-        self.folder.join(".ssh").join(file)
+        self.directory.join(".ssh").join(file)
     }
 
     /// Expands a leading `~/` to the home directory.
     fn path(&self, path: &Path) -> PathBuf {
         match path.strip_prefix("~") {
-            Ok(rest) => self.folder.join(rest),
+            Ok(rest) => self.directory.join(rest),
             Err(_) => path.to_owned(),
         }
     }
@@ -395,7 +395,7 @@ mod tests {
     fn home() -> Home {
         Home {
             user: "me".into(),
-            folder: "/home/me".into(),
+            directory: "/home/me".into(),
         }
     }
 

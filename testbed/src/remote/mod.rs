@@ -112,7 +112,7 @@ impl Remote {
         }))
     }
 
-    /// Sets the [`Environment::client_folder`]. Only the first call has an effect.
+    /// Sets the [`Environment::client_dir`]. Only the first call has an effect.
     pub fn keep_clients_in(&self, dir: PathBuf) {
         self.client_dir.get_or_init(|| dir);
     }
@@ -168,7 +168,7 @@ impl Environment for Remote {
         self.network.client_address(node, port)
     }
 
-    fn client_folder(&self) -> Option<&Path> {
+    fn client_dir(&self) -> Option<&Path> {
         self.client_dir.get().map(PathBuf::as_path)
     }
 
@@ -222,9 +222,9 @@ impl Environment for Remote {
         })
     }
 
-    fn gaps(&self) -> Vec<ConnectionOutage> {
+    fn outages(&self) -> Vec<ConnectionOutage> {
         let all = self.channels.iter();
-        all.flat_map(|channel| channel.gaps()).collect()
+        all.flat_map(|channel| channel.outages()).collect()
     }
 
     fn is_abandoned(&self) -> bool {
@@ -236,7 +236,7 @@ impl Environment for Remote {
     }
 
     fn tunnel_breaks(&self) -> Vec<ConnectionOutage> {
-        let reboots = Vec::from_iter(self.gaps().into_iter().filter(|gap| gap.asked_for));
+        let reboots = Vec::from_iter(self.outages().into_iter().filter(|gap| gap.is_requested));
         // The two connections of a machine notice its reboot at different times.
         let is_reboot = |outage: &ConnectionOutage| {
             reboots.iter().any(|reboot| {

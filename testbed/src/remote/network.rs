@@ -241,8 +241,8 @@ impl Network for RemoteNetwork {
         self.cut_all(&[link(from, to)]).await
     }
 
-    async fn mend(&self, from: &NodeId, to: &NodeId) -> Result<()> {
-        self.mend_all(&[link(from, to)]).await
+    async fn restore(&self, from: &NodeId, to: &NodeId) -> Result<()> {
+        self.restore_all(&[link(from, to)]).await
     }
 
     async fn cut_all(&self, links: &[Link]) -> Result<Instant> {
@@ -250,8 +250,8 @@ impl Network for RemoteNetwork {
         Ok(last.unwrap_or_else(Instant::now))
     }
 
-    async fn mend_all(&self, links: &[Link]) -> Result<()> {
-        self.change(links, AgentCommand::Mend).await.map(drop)
+    async fn restore_all(&self, links: &[Link]) -> Result<()> {
+        self.change(links, AgentCommand::Restore).await.map(drop)
     }
 
     fn no_shapes(&self) -> Option<String> {

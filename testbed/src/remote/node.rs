@@ -133,7 +133,7 @@ impl Node for RemoteNode {
     }
 
     /// Servers die with their agent, and an agent dies with its machine.
-    fn taken_down(&self, process: &Process) -> Option<String> {
+    fn external_exit_cause(&self, process: &Process) -> Option<String> {
         let starters = lock(&self.starters);
         let (_, starter) = starters.iter().find(|(known, _)| known == process)?;
         let (starting_agent, now) = (starter.as_ref()?, self.channel.agent()?);
@@ -225,15 +225,15 @@ impl Node for RemoteNode {
         }
     }
 
-    async fn make_folder(&self, path: &Path) -> Result<()> {
+    async fn create_dir(&self, path: &Path) -> Result<()> {
         let path = path.to_owned();
-        self.done(AgentCommand::MakeFolder { path }, RESPONSE_TIMEOUT)
+        self.done(AgentCommand::CreateDir { path }, RESPONSE_TIMEOUT)
             .await
     }
 
-    async fn remove_folder(&self, path: &Path) -> Result<()> {
+    async fn remove_dir(&self, path: &Path) -> Result<()> {
         let path = path.to_owned();
-        self.done(AgentCommand::RemoveFolder { path }, FILE_TIMEOUT)
+        self.done(AgentCommand::RemoveDir { path }, FILE_TIMEOUT)
             .await
     }
 
@@ -244,7 +244,7 @@ impl Node for RemoteNode {
             let command = AgentCommand::Read {
                 path: path.to_owned(),
                 offset: offset.map(|offset| offset + bytes.len() as u64),
-                most: remaining.min(MAX_READ_BYTES),
+                max_bytes: remaining.min(MAX_READ_BYTES),
             };
             let text = request_as!(AgentResponse::Bytes, self.channel, command, FILE_TIMEOUT)?;
             let chunk = BASE64_STANDARD
@@ -317,7 +317,7 @@ impl Node for RemoteNode {
         self.channel.request_usage(request, FILE_TIMEOUT).await
     }
 
-    async fn processor_time(&self, process: &Process) -> Result<Duration> {
+    async fn cpu_time(&self, process: &Process) -> Result<Duration> {
         let process = process.clone();
         let nanoseconds = self
             .number(AgentCommand::ProcessorTime { process }, QUICK_TIMEOUT)

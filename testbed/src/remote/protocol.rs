@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 /// The protocol version. Both sides must have the same one.
-pub const VERSION: u32 = 4;
+pub const VERSION: u32 = 5;
 
 /// Interval between the controller's heartbeats, which the agent acknowledges. A side that is silent for
 /// [`MAX_SILENCE`] is considered dead, even if the connection stays open.
@@ -137,11 +137,11 @@ pub enum AgentCommand {
         bytes: String,
     },
     /// Creates a directory and its parents.
-    MakeFolder {
+    CreateDir {
         path: PathBuf,
     },
     /// Removes a directory recursively.
-    RemoveFolder {
+    RemoveDir {
         path: PathBuf,
     },
     /// Reads up to `most` bytes of a file, starting at `offset`, or the end of the file if there is no offset.
@@ -149,7 +149,7 @@ pub enum AgentCommand {
         path: PathBuf,
         offset: Option<u64>,
         /// Maximum number of bytes to read.
-        most: u64,
+        max_bytes: u64,
     },
     Bytes {
         path: PathBuf,
@@ -158,7 +158,7 @@ pub enum AgentCommand {
     /// executed again.
     Disk {
         /// The disk's directory.
-        folder: PathBuf,
+        directory: PathBuf,
         key: u64,
         order: super::disk::DiskCommand,
     },
@@ -169,7 +169,7 @@ pub enum AgentCommand {
     /// Blocks traffic from and to these peers.
     Cut(Peers),
     /// Heals the links to these peers.
-    Mend(Peers),
+    Restore(Peers),
     /// Sets the quality of the outgoing link to a peer.
     Shape {
         peer: NodeId,

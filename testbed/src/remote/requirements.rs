@@ -18,7 +18,7 @@ pub struct Requirements {
     /// Total size of the files to upload.
     pub bytes: u64,
     /// The CPU architecture of the store's container image, as `uname -m` prints it.
-    pub processor: Option<String>,
+    pub architecture: Option<String>,
     pub user_namespaces: bool,
 }
 

@@ -49,7 +49,7 @@ pub struct SshRun {
     /// The environment's name: `ssh` or `vagrant`.
     pub name: &'static str,
     /// Callback that receives a progress message for each upload.
-    pub told: Arc<dyn Fn(&str) + Send + Sync>,
+    pub report: Arc<dyn Fn(&str) + Send + Sync>,
 }
 
 /// One machine.
@@ -75,26 +75,7 @@ struct Agent {
 
 /// Checks all machines, uploads the agent and starts it. The problems of all machines are reported together, before any
 /// machine is changed.
-pub async fn open(logins: Vec<Login>, plan: SshRun) -> Result<Arc<Remote>> {
-    open_for(logins, plan, Requirements::default()).await
-}
-
-/// Like [`open`], for a store with more requirements than strata has.
-pub async fn open_for(
-    logins: Vec<Login>,
-    plan: SshRun,
-    required: Requirements,
-) -> Result<Arc<Remote>> {
-    open_machines(
-        logins.into_iter().map(Machine::from).collect(),
-        plan,
-        required,
-    )
-    .await
-}
-
-/// Like [`open_for`], for machines that may be behind jump hosts.
-pub async fn open_machines(
+pub async fn open(
     machines: Vec<Machine>,
     plan: SshRun,
     required: Requirements,
@@ -153,12 +134,7 @@ pub async fn open_machines(
 }
 
 /// Cleans up a machine, and returns its agent's report in JSON. Returns `None` if shakedown has left no agent there.
-pub async fn heal(login: Login) -> Result<Option<String>> {
-    heal_machine(login.into()).await
-}
-
-/// Like [`heal`], for a machine that may be behind jump hosts.
-pub async fn heal_machine(machine: Machine) -> Result<Option<String>> {
+pub async fn heal(machine: Machine) -> Result<Option<String>> {
     blocking(move || Shell::open(&machine)?.heal()).await
 }
 
@@ -199,7 +175,7 @@ fn stream(shell: Shell, channel: ssh2::Channel) -> Result<Stream> {
     Ok(Stream {
         from: Box::new(from),
         to: Box::new(to),
-        said: stderr,
+        stderr,
     })
 }
 
@@ -334,7 +310,7 @@ impl SshHost {
     }
 
     fn report_upload(&self, name: &str, bytes: u64, started_at: Instant) {
-        (self.plan.told)(&format!(
+        (self.plan.report)(&format!(
             "{}: uploaded {name}, {:.1} MiB in {:.1} s",
             session::host_label(&self.machine.login),
             bytes as f64 / f64::from(1 << 20),

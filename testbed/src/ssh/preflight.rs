@@ -38,7 +38,11 @@ pub(super) fn check(
     let outcome = shell.run("uname -sm; echo $SSH_CONNECTION")?;
     let mut lines = outcome.output.lines();
     let arch = linux_arch(login, lines.next().unwrap_or_default().trim())?;
-    if let Some(other) = required.processor.as_ref().filter(|other| **other != arch) {
+    if let Some(other) = required
+        .architecture
+        .as_ref()
+        .filter(|other| **other != arch)
+    {
         let what = format!("it runs Linux on {arch}, but the image is built for {other}");
         return Err(requirement_error(
             login,
@@ -95,7 +99,7 @@ pub(super) fn check(
         && lacks_store
         && plan.name == "vagrant"
     {
-        (plan.told)(&format!("{}: installing {packages}", host_label(login)));
+        (plan.report)(&format!("{}: installing {packages}", host_label(login)));
         shell.install(packages)?;
         inspection = inspect(&shell, required)?;
     }
@@ -314,7 +318,7 @@ mod tests {
     fn login() -> Login {
         let home = Home {
             user: "me".into(),
-            folder: "/home/me".into(),
+            directory: "/home/me".into(),
         };
         parse("hosts: [{host: a.example}]", "hosts.yaml", &home)
             .unwrap()

@@ -349,7 +349,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let home = Home {
             user: "me".into(),
-            folder: directory.path().into(),
+            directory: directory.path().into(),
         };
         let hosts = "hosts: [{host: a, known_hosts: ~/known}]";
         let login = inventory::parse(hosts, "hosts", &home).unwrap().remove(0);

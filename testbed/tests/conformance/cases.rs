@@ -132,7 +132,7 @@ pub async fn a_cut_stops_one_direction_only(env: Arc<dyn Environment>) -> CaseRe
             during.cut > before.cut,
             "the cut was not counted: {during:?}"
         );
-        network.mend(from, to).await?;
+        network.restore(from, to).await?;
         ensure!(
             network.probe(from, to, TIMEOUT).await?,
             "{from} to {to} after mending"
@@ -191,7 +191,7 @@ pub async fn an_established_connection_survives_a_cut_without_losing_a_byte(
             "{} responses passed a cut link",
             count_later - count_after_cut
         );
-        network.mend(from, to).await?;
+        network.restore(from, to).await?;
         await_responses(&**first, count_later + 10).await?;
     }
     let responses = programs::responses(&**first).await;
@@ -217,7 +217,10 @@ pub async fn a_resetting_cut_aborts_an_established_connection(
     let process = programs::start(&**first, chat).await?;
     await_responses(&**first, 10).await?;
     network.cut(first.id(), second.id()).await?;
-    if network.reset_until_mended(first.id(), second.id()).await? {
+    if network
+        .reset_until_restored(first.id(), second.id())
+        .await?
+    {
         first
             .await_state(&process, ProcessState::Gone, Duration::from_secs(10))
             .await?;
@@ -245,7 +248,7 @@ pub async fn a_connection_opened_during_a_cut_waits_for_its_end(
         !attempt.is_finished(),
         "a new connection went through a cut"
     );
-    network.mend(&NodeId::controller(), node.id()).await?;
+    network.restore(&NodeId::controller(), node.id()).await?;
     ensure!(attempt.await??, "no response after the link was restored");
     Ok(())
 }
@@ -318,13 +321,13 @@ pub async fn a_file_is_written_to_a_node_and_read_back(env: Arc<dyn Environment>
         node.write(&path, b"early").await.is_err(),
         "a write into a missing directory succeeded"
     );
-    node.make_folder(&directory).await?;
+    node.create_dir(&directory).await?;
     node.write(&path, b"port = 7100 and more").await?;
     node.write(&path, b"port = 7100").await?;
     let all = node.read(&path, Some(0), 100).await?;
     ensure!(all == b"port = 7100", "{:?}", String::from_utf8_lossy(&all));
     ensure!(node.bytes(&directory).await? == 11, "wrong size");
-    node.remove_folder(&directory).await?;
+    node.remove_dir(&directory).await?;
     Ok(())
 }
 

@@ -109,7 +109,7 @@ async fn hold_and_deliver(env: Arc<dyn Environment>, bytes: usize, ending: Endin
         .collect();
     if matches!(ending, Ending::ReleaseWhileCut) {
         ensure!(ended.delivered_bytes == 0 && events.is_empty(), "{ended:?}");
-        network.mend(from, to).await?;
+        network.restore(from, to).await?;
     } else {
         ensure!(ended.delivered_bytes == held.bytes, "{ended:?}");
         expected.extend((0..attempts).map(intact));

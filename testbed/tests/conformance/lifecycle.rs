@@ -74,12 +74,12 @@ pub fn controller(environment: &str, directory: &Path, behaviour: &str) -> CaseR
 /// Starts a write to a disk that holds its sync, and returns when the disk has received the sync.
 async fn block_on_disk(node: &dyn Node, directory: &Path) -> CaseResult {
     let data = directory.join("data");
-    node.make_folder(&data).await?;
+    node.create_dir(&data).await?;
     node.mount_disk(&data).await?;
     let disk = node.disk().ok_or("no disk")?;
-    disk.set_trouble(DiskFault::Slow(TIMEOUT * 10));
+    disk.set_fault(DiskFault::Slow(TIMEOUT * 10));
     std::thread::spawn(move || testbed::files::write_synced(&data.join("file"), b"text"));
-    while disk.met() == 0 {
+    while disk.affected_requests() == 0 {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     Ok(())

@@ -89,9 +89,10 @@ pub async fn open(
         agent: agent(),
         programs: Vec::new(),
         name: "ssh",
-        told: Arc::new(|line| println!("{line}")),
+        report: Arc::new(|line| println!("{line}")),
     };
-    Ok(testbed::ssh::open(logins, plan).await?)
+    let machines = logins.into_iter().map(Into::into).collect();
+    Ok(testbed::ssh::open(machines, plan, Default::default()).await?)
 }
 
 /// Measures the latency of a request to an agent: the time until a cut is in effect in the kernel.
@@ -103,7 +104,7 @@ pub async fn info_cut_latency(env: Arc<dyn Environment>) -> CaseResult {
         let started_at = std::time::Instant::now();
         network.cut(&n1, &n2).await?;
         latencies.push(started_at.elapsed());
-        network.mend(&n1, &n2).await?;
+        network.restore(&n1, &n2).await?;
     }
     latencies.sort();
     println!(

@@ -43,7 +43,7 @@ pub async fn a_syncfs_fails_on_a_failing_disk(env: Arc<dyn Environment>) -> Case
     node.mount_disk(&node.dir().join("data")).await?;
     run(node, "echo text > data/file").await?;
     let fail = |disk: &dyn Disk| {
-        disk.set_trouble(DiskFault::Errors);
+        disk.set_fault(DiskFault::Errors);
         Ok(())
     };
     on_disk(node, fail).await?;

@@ -15,6 +15,12 @@ impl Renamed {
         pair.map(|(_, former)| *former)
     }
 
+    /// Returns the current name for a former one, and any other name as it is.
+    pub fn current(self, name: &str) -> &str {
+        let pair = self.0.iter().find(|(_, former)| *former == name);
+        pair.map_or(name, |(current, _)| current)
+    }
+
     /// Returns the former name for a current one, and the current name for a former one.
     pub fn other_name(self, name: &str) -> Option<&'static str> {
         let pair = self.0.iter().find(|(_, former)| *former == name);

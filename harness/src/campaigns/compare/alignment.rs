@@ -174,7 +174,7 @@ mod tests {
     fn unsupported_faults_are_omitted_on_both_sides_and_every_run_kills_its_leader() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("small.yaml");
-        let text = "{system: small, port: 1, server: {start: [sh], status: {get: /, leads: {text: a}}}, \
+        let text = "{system: small, port: 1, server: {start: [sh], status: {get: /, is-leader: {text: a}}}, \
                     operations: {read: {get: /, value: text}, write: {put: /}, cas: {post: /}}}";
         std::fs::write(&file, text).unwrap();
         let [a, b] = ["strata", file.to_str().unwrap()].map(|system| ComparedVariant {

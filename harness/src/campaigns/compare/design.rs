@@ -13,9 +13,9 @@ use results::amounts::{count, duration, size};
 use results::conclusion::Subject;
 use results::experiment::{Cell, Durability, Experiment, Fault, Interval, Method, Side, Variant};
 use std::time::Duration;
+use systems::PermittedAnomaly;
 use systems::System;
 use systems::durability::LossCause;
-use systems::internal::{self, PermittedAnomaly};
 
 /// The expected seconds of a deployment with its checks, of a failover besides its timeout, of a lag besides its writes, of a power
 /// loss, and of the restart and the loads for speed.
@@ -190,13 +190,9 @@ fn conditions(spec: &TestSpec, environment: &str) -> Vec<(String, String)> {
 
 fn describe(checked: &ValidatedTest) -> Result<Side> {
     let system = checked.system.as_ref();
-    let protocol = system
-        .operator()
-        .map_or("its own adapter", |operator| operator.protocol());
-    let detection = system
-        .operator()
-        .and_then(|operator| operator.failure_detection());
-    let trade_offs = internal::trade_offs(system).into_iter();
+    let protocol = system.properties().protocol;
+    let detection = system.failure_detection();
+    let trade_offs = system.trade_offs().into_iter();
     Ok(Side {
         system: system.name().to_owned(),
         version: system
@@ -210,10 +206,9 @@ fn describe(checked: &ValidatedTest) -> Result<Side> {
         failure_detection: detection
             .map(|detection| format!("{}: {}", Span(detection.timeout), detection.about)),
         protocol: protocol.to_owned(),
-        speed_protocol: internal::bulk_protocol(system)
-            .unwrap_or(protocol)
-            .to_owned(),
-        deviations: internal::deviations(system)
+        speed_protocol: system.bulk_protocol().unwrap_or(protocol).to_owned(),
+        deviations: system
+            .deviations()
             .iter()
             .map(ToString::to_string)
             .collect(),
@@ -252,7 +247,8 @@ fn acknowledgement(system: &dyn System) -> String {
         }
         Some(Durability::Always) | None => {}
     }
-    if internal::trade_offs(system)
+    if system
+        .trade_offs()
         .iter()
         .any(|trade_off| trade_off.anomaly == PermittedAnomaly::FailoverLoss)
     {
@@ -297,9 +293,7 @@ fn fault_s(fault: Fault, checked: &ValidatedTest) -> f64 {
     let system = checked.system.as_ref();
     match fault {
         Fault::KillLeader | Fault::PauseLeader | Fault::Partition => {
-            let detection = system
-                .operator()
-                .and_then(|operator| operator.failure_detection());
+            let detection = system.failure_detection();
             FAILOVER_S
                 + faults::demotion(system).as_secs_f64()
                 + detection.map_or(TYPICAL_TIMEOUT_S, |detection| {
@@ -345,7 +339,7 @@ mod tests {
                 .into_iter()
                 .map(|(key, value)| (key.to_owned(), value.to_owned()))
                 .collect();
-            let system = Described::uninstalled_with(
+            let system = Described::uninstalled(
                 systems::registry::described(store).unwrap().unwrap(),
                 &settings,
             )

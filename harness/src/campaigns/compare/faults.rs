@@ -51,9 +51,7 @@ pub(super) fn position(fault: Fault) -> Option<usize> {
 
 /// Returns how long a replaced leader needs to become a follower. An earlier fault would find two leaders, or interrupt its catch-up.
 pub(super) fn demotion(system: &dyn System) -> Duration {
-    let detection = system
-        .operator()
-        .and_then(|operator| operator.failure_detection());
+    let detection = system.failure_detection();
     detection.map_or(Duration::ZERO, |detection| detection.demotion)
 }
 
@@ -107,7 +105,7 @@ pub(super) fn check(run: &CheckedRun, name: String, system: &dyn System) -> Chec
     } = run;
     let is_invalid = results.valid == Validity::Invalid;
     let trade_off = is_invalid
-        .then(|| explaining(&systems::internal::trade_offs(system), recorded, results))
+        .then(|| explaining(&system.trade_offs(), recorded, results))
         .flatten();
     Check {
         permitted_losses: if trade_off.is_some() {
@@ -205,8 +203,7 @@ mod tests {
             .unwrap()
             .unwrap();
         let redis =
-            systems::described::Described::uninstalled_with(description, &Default::default())
-                .unwrap();
+            systems::described::Described::uninstalled(description, &Default::default()).unwrap();
         let schedule = spec(&TestSpec::default(), &Fault::FAILOVERS, demotion(&redis), 7).schedule;
         assert!(
             schedule[..2].iter().all(|fault| fault.pause_ms > 15_000),

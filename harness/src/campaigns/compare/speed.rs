@@ -181,9 +181,9 @@ impl SpeedTrial<'_> {
 
     fn writers(&self) -> usize {
         let system = self.checked.system.as_ref();
-        if systems::internal::bulk_protocol(system).is_some() {
+        if system.bulk_protocol().is_some() {
             PIPELINED_WRITERS
-        } else if system.clients_are_programs() {
+        } else if system.properties().clients_are_programs {
             PROGRAM_WRITERS
         } else {
             CONNECTED_WRITERS

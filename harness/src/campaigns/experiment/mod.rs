@@ -196,16 +196,16 @@ pub(crate) fn record(
 
 /// Adds what only the system knows: its lines of configuration, and its deviations from stock. `current` has no varied setting changed.
 pub(crate) fn describe(experiment: &mut Experiment, current: &ValidatedTest) {
-    let operator = current.system.operator();
+    let configuration = current.system.configuration();
     for variant in &mut experiment.variants {
         let lines = variant
             .settings
             .iter()
-            .filter_map(|(key, value)| operator?.config_line(key, value));
+            .filter_map(|(key, value)| configuration?.config_line(key, value));
         variant.config_lines = lines.collect();
     }
     let varied = experiment.varied();
-    let deviations = systems::internal::deviations(current.system.as_ref()).into_iter();
+    let deviations = current.system.deviations().into_iter();
     experiment.deviations = deviations
         .filter(|deviation| !varied.iter().any(|key| *key == deviation.key))
         .map(|deviation| deviation.to_string())

@@ -5,19 +5,15 @@ use crate::run::{prefill, workload};
 use crate::spec::TestSpec;
 use std::collections::BTreeMap;
 use systems::System;
-use systems::internal;
 
 /// Returns one sentence for the actions, one for the data and one for the checks that are missing.
 pub(super) fn sentences(spec: &TestSpec, system: &dyn System) -> Vec<String> {
-    let (promises, is_cluster) = (internal::promises(system), spec.nodes > 1);
-    let names = system
-        .operator()
-        .map(|operator| operator.names())
-        .unwrap_or_default();
-    let tasks = internal::tasks(system);
+    let (promises, is_cluster) = (system.promises(), spec.nodes > 1);
+    let names = system.task_and_traffic_names();
+    let tasks = system.tasks();
     let admin = |can: fn(&dyn systems::Admin) -> bool| system.admin().is_some_and(can);
-    let has_own_reads = system.supports_own(&checker::Op::Read { key: 0.into() })
-        || system.supports_own(&checker::Op::List { key: 0.into() });
+    let has_own_reads = system.supports_local_read(&checker::Op::Read { key: 0.into() })
+        || system.supports_local_read(&checker::Op::List { key: 0.into() });
     let may_lose = workloads::may_lose_writes(system);
     let actions = [
         (
@@ -29,13 +25,11 @@ pub(super) fn sentences(spec: &TestSpec, system: &dyn System) -> Vec<String> {
             "leadership transfers (`server.transfer`)",
         ),
         (
-            is_cluster
-                && !internal::promises(system).is_partial
-                && !admin(|admin| admin.changes_members()),
+            is_cluster && !system.promises().is_partial && !admin(|admin| admin.changes_members()),
             "a cluster that grows and shrinks (`members`)",
         ),
         (
-            system.small_sizes().is_empty(),
+            system.drawn_settings().is_empty(),
             "other values of the store's options (`settings.NAME.draw`)",
         ),
         (
@@ -57,7 +51,7 @@ pub(super) fn sentences(spec: &TestSpec, system: &dyn System) -> Vec<String> {
             "large values and bulk writes (`limits.value-size`)",
         ),
         (
-            internal::traffic(system).is_empty(),
+            system.traffic_kinds().is_empty(),
             "features beyond keys and values (`traffic`)",
         ),
     ];
@@ -66,7 +60,7 @@ pub(super) fn sentences(spec: &TestSpec, system: &dyn System) -> Vec<String> {
             is_cluster && !has_own_reads,
             "each replica's own copy (`local-reads`)",
         ),
-        (!internal::has_digest(system), "the whole state (`digest`)"),
+        (system.digests().is_none(), "the whole state (`digest`)"),
         (
             promises.shutdown.is_none(),
             "the time of a graceful stop (`limits.shutdown`)",

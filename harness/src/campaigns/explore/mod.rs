@@ -78,7 +78,7 @@ pub(crate) fn require_coverage(header: &mut Exploration, percent: Option<u32>) {
 pub(crate) fn header(spec: &TestSpec, system: &dyn System, seed: u64) -> Exploration {
     use nemesis::explore::Phase;
     let is_possible = |phase: &Phase| match phase {
-        Phase::Maintenance => !system.maintenance().is_empty(),
+        Phase::Maintenance => !system.task_names().is_empty(),
         Phase::CatchUp | Phase::Election => spec.nodes >= 3,
         Phase::Truncation => spec.nodes >= 3 && spec.nodes % 2 == 1,
         Phase::Join => {
@@ -156,14 +156,14 @@ const STRICT_LOGS: &str = "strict-logs";
 /// Returns the names of the store's tasks and traffic, under any settings. A store that cannot be loaded has none.
 fn own_names(spec: &TestSpec) -> Vec<&'static str> {
     let system: Option<Arc<dyn System>> = match systems::registry::described(&spec.system) {
-        Ok(Some(description)) => Described::uninstalled(description)
+        Ok(Some(description)) => Described::uninstalled(description, &Default::default())
             .ok()
             .map(|system| Arc::new(system) as _),
         _ => systems::by_name(&spec.system, Default::default()).ok(),
     };
     let names = system
         .as_ref()
-        .and_then(|system| Some(system.operator()?.names()));
+        .map(|system| system.task_and_traffic_names());
     let watches = system.is_some_and(|system| variation::workloads::can_watch(system.as_ref()));
     let watch_traffic = watches.then(variation::workloads::watch_traffic_names);
     names

@@ -12,7 +12,7 @@ use results::explore::{
     Entry, Injection, Outcome, Reach, Round, ScenarioRecord, Site, Story, ViolationKind,
 };
 use results::suite::Blame;
-use systems::internal::TradeOff;
+use systems::TradeOff;
 
 /// Maximum number of suspect episodes. Damage can take a few episodes to become visible.
 const MAX_SUSPECTS: usize = 3;

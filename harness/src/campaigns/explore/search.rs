@@ -37,7 +37,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use systems::internal::TradeOff;
+use systems::TradeOff;
 use tokio::sync::watch;
 
 /// Limits of the duration of a round's load, before they are scaled by the spec's `fault_time_scale`. In between, it lasts as
@@ -188,11 +188,10 @@ impl<'a> Search<'a> {
         let fixed = header.without.iter().chain(header.settings.keys()).cloned();
         explorer.leave_alone(fixed.chain(tasks));
         let system = prepare::check_explorable(spec.clone(), launcher.binary.clone())?.system;
-        let mut trade_offs = systems::internal::trade_offs(system.as_ref());
+        let mut trade_offs = system.trade_offs();
         trade_offs.retain(|each| header.known.iter().any(|known| known.name == each.name));
         let max_wait = MAX_WAIT.max(3 * servers::startup_timeout(system.as_ref()));
-        let full_retention =
-            systems::internal::bucket_use(system.as_ref()).and_then(|bucket| bucket.full_retention);
+        let full_retention = system.bucket_use().and_then(|bucket| bucket.full_retention);
         Ok(Self {
             short_retention: full_retention.map(|default| {
                 let mut retention = ShortRetention::default();

@@ -15,7 +15,7 @@ use nemesis::explore::{Avoided, Episode, Explorer};
 use results::explore::{Attempt, Observation, kinds};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use systems::internal::TradeOff;
+use systems::TradeOff;
 
 /// A variant passes after this many times the repetitions that a failure has taken on average. One that fails as often as those
 /// would pass with a chance of 2 % at most.

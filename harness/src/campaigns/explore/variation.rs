@@ -25,7 +25,6 @@ use results::explore::Exploration;
 use std::path::PathBuf;
 use std::time::Duration;
 use systems::System;
-use systems::internal::promises;
 use testbed::disk::Filesystem;
 
 /// The other faults, if the spec names none. Faults that damage data or need an archive must be requested explicitly.
@@ -373,7 +372,7 @@ impl Draft<'_> {
         if self.kind().restores() {
             return;
         }
-        let options = self.system().small_sizes();
+        let options = self.system().drawn_settings();
         let percent = OPTIONS[self.request.index % OPTIONS.len()].percent(options.len());
         let optional_settings = self.system().recovery_settings().into_iter();
         let optional_settings = optional_settings.map(|setting| (setting, percent / 2));
@@ -404,7 +403,7 @@ impl Draft<'_> {
 
 /// Returns the size of the largest value that a round may write, if the store states a limit.
 fn max_value_bytes(system: &dyn System) -> Option<u64> {
-    let limit = promises(system).max_value_bytes?;
+    let limit = system.promises().max_value_bytes?;
     prefill::takes_texts(system).then_some(limit.min(MAX_VALUE_BYTES))
 }
 

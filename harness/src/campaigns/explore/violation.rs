@@ -12,7 +12,7 @@ use crate::spec::{Setting, TestSpec};
 use nemesis::explore::Episode;
 use results::explore::{FailureRate, Finding, Observation, ShortRetention};
 use std::collections::BTreeMap;
-use systems::internal::TradeOff;
+use systems::TradeOff;
 use testbed::disk::Point;
 
 /// How the run that has failed was set up. Its repetitions begin with the same.

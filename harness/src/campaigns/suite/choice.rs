@@ -202,7 +202,7 @@ mod tests {
     use super::super::spec::Overrides;
     use super::*;
 
-    const SUITE: &str = "{name: s, reruns: 2, defaults: {time: 10s, quiet: 1s, nemesis: []},
+    const SUITE: &str = "{name: s, reruns: 2, defaults: {time: 10s, quiet_period: 1s, nemesis: []},
         tests: [{name: a, repeats: 2}, {name: b}, {name: c, seeds: [5, 6]}]}";
 
     fn suite() -> TestSuite {

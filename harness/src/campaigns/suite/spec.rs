@@ -151,8 +151,7 @@ impl TestSuite {
     pub fn deviations(&self, binary: Option<&PathBuf>, origin: &str) -> Result<Option<String>> {
         let tests = self.tests.iter().zip(self.validate(binary, origin)?);
         let measured = tests.filter(|(test, _)| !test.expect.is_empty());
-        let keys = measured
-            .flat_map(|(_, checked)| systems::internal::deviations(checked.system.as_ref()));
+        let keys = measured.flat_map(|(_, checked)| checked.system.deviations());
         let keys = keys.map(|deviation| deviation.key).unique().join(", ");
         Ok((!keys.is_empty()).then(|| format!("These settings are not the store's own defaults: {keys}. The report of each run has their values.")))
     }

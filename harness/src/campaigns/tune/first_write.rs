@@ -37,7 +37,7 @@ async fn at(system: &dyn System, node: &NodeId) -> Result<()> {
         key: Key::Int(PROBES),
         value: Value::Int(0),
     };
-    let (min_pause, resend_after) = if system.clients_are_programs() {
+    let (min_pause, resend_after) = if system.properties().clients_are_programs {
         (PAUSE_FOR_PROGRAMS, RESEND_AFTER_FOR_PROGRAMS)
     } else {
         (PAUSE, RESEND_AFTER)
@@ -52,7 +52,10 @@ async fn at(system: &dyn System, node: &NodeId) -> Result<()> {
         };
         in_flight.push(async move {
             if let Outcome::Ok(_) = client
-                .invoke(op, DEADLINE.max(2 * system.late_after()))
+                .invoke(
+                    op,
+                    DEADLINE.max(2 * system.properties().slow_response_threshold),
+                )
                 .await
             {
                 return None;

@@ -43,7 +43,7 @@ pub fn crash_requirement(checked: &ValidatedTest) -> Option<&'static str> {
         Some("a store that accepts text values")
     } else if system.archive().is_some_and(|archive| !archive.is_in_run()) {
         Some("a store without an external archive")
-    } else if system.shares_folder() {
+    } else if system.properties().uses_shared_dir {
         // A crash trial copies only the data directories, and only they lose power.
         Some("a store without a shared directory")
     } else {
@@ -78,7 +78,7 @@ fn conditions(checked: &ValidatedTest) -> Vec<(String, String)> {
     conditions.push(("nodes".into(), spec.nodes.to_string()));
     let maintenance = Vec::from_iter(
         system
-            .upkeep()
+            .periodic_tasks()
             .iter()
             .map(|(task, every)| format!("{task} every {}", Span(*every))),
     );
@@ -130,8 +130,8 @@ pub fn begin(
     let mut plan = TunePlan {
         interval_setting: key.to_owned(),
         store_default: system
-            .operator()
-            .and_then(|operator| operator.stock_value(key)),
+            .configuration()
+            .and_then(|configuration| configuration.stock_value(key)),
         settings: checked.settings(),
         durability: system.guarantees().durability,
         requested_writes_per_s: write_rate as f64,

@@ -240,7 +240,7 @@ fn refuse_flags_of_two_sides(args: &Compare) -> Result<()> {
             "name a side as in etcd:name=mine",
         ),
         (
-            args.anyway,
+            args.allow_different,
             "--allow-different",
             "the sides always get the same load",
         ),

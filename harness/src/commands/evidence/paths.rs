@@ -32,7 +32,7 @@ impl Case {
     /// Returns a setting's value with `{here}` in place of the description's directory.
     pub(super) fn portable(&self, value: &str) -> String {
         // The defaults were resolved against the copy of the description in the run directory.
-        let directories = self.description.map(|store| &store.folder).into_iter();
+        let directories = self.description.map(|store| &store.directory).into_iter();
         let directories = directories.chain(self.home.iter().map(|home| &home.original));
         directories.fold(value.to_owned(), |value, directory| {
             replace_directory(&value, directory, HERE)

@@ -13,8 +13,8 @@ use results::explore::finding_section;
 use results::report::document::{Block, Document, Facts, Section, Text, code, link, strong};
 use results::suite::store::SuiteRunDir;
 use std::collections::BTreeSet;
-use systems::described::description::Settings;
-use systems::described::manual_commands::SentOperation;
+use systems::described::SentOperation;
+use systems::described::Settings;
 use systems::log_excerpt::{self, Severity};
 
 /// Number of requests to list before and after each request that proves the violation.

@@ -35,7 +35,8 @@ pub(super) fn by_system() -> Vec<(&'static str, Vec<Kind>)> {
         settings: [("archive".into(), "folder".into())].into(),
     };
     let described = shipped::all().iter().map(|description| {
-        Described::uninstalled(description).map(|system| Arc::new(system) as Arc<dyn System>)
+        Described::uninstalled(description, &Default::default())
+            .map(|system| Arc::new(system) as Arc<dyn System>)
     });
     let all = std::iter::once(systems::by_name(systems::strata::NAME, archiving))
         .chain(described)

@@ -107,11 +107,7 @@ pub fn run(args: &Try) -> Result<u8> {
             _ = interrupt.recv() => Err(130),
             _ = terminate.recv() => Err(143),
         };
-        if let Some(bucket) = trial
-            .system
-            .operator()
-            .and_then(|operator| operator.bucket())
-        {
+        if let Some(bucket) = trial.system.bucket() {
             for why in bucket.limitations() {
                 trial
                     .report
@@ -286,7 +282,7 @@ impl Trial {
     }
 
     fn deadline(&self) -> Duration {
-        MIN_TIMEOUT.max(4 * self.system.late_after())
+        MIN_TIMEOUT.max(4 * self.system.properties().slow_response_threshold)
     }
 
     fn ready_timeout(&self) -> Duration {
@@ -366,10 +362,7 @@ impl Trial {
     /// Does the same without the servers' disks, if all acknowledged writes should be in the bucket.
     async fn restore_from_bucket(&mut self) -> Result<()> {
         let system = self.system.clone();
-        let Some((operator, bucket)) = system
-            .operator()
-            .zip(systems::internal::bucket(system.as_ref()))
-        else {
+        let Some(bucket) = system.bucket() else {
             return Ok(());
         };
         self.report.step(
@@ -382,14 +375,16 @@ impl Trial {
         let may_lose = system
             .storage()
             .is_some_and(|storage| !storage.permitted_losses().is_empty());
-        if may_lose || !systems::internal::restores_itself(system.as_ref()) {
+        if may_lose || !system.restores_itself() {
             return Ok(());
         }
+        let Some(replacement) = system.replacement() else {
+            return Ok(());
+        };
         self.kill(None).await?;
         for node in self.environment.nodes() {
-            node.remove_folder(&systems::data_dir(node.as_ref()))
-                .await?;
-            operator.replace_machine(node.id(), false).await?;
+            node.remove_dir(&systems::data_dir(node.as_ref())).await?;
+            replacement.replace_machine(node.id(), false).await?;
         }
         self.start_missing().await?;
         self.report.step(

@@ -12,7 +12,7 @@ use itertools::Itertools;
 use serde_json::json;
 use std::time::Duration;
 use systems::backups::INTERVAL_SETTING;
-use systems::internal::{bucket_use, time_unit};
+use systems::time_unit;
 use text::units::Unit;
 
 /// The intervals that are tried, as shares of the RPO. The longest leaves a tenth for the backup itself.
@@ -28,7 +28,7 @@ const CONTROL_S: f64 = 25.0;
 
 pub(super) fn run(args: &TuneArgs, mut base: TestSpec) -> Result<u8> {
     let system = prepare::validate(base.clone(), args.binary.clone())?.system;
-    let bucket = bucket_use(system.as_ref()).filter(|bucket| bucket.restores_itself);
+    let bucket = system.bucket_use().filter(|bucket| bucket.restores_itself);
     if system.backups().is_none() && bucket.is_none() {
         return Err(Failure::usage(format!(
             "--after lose-everything tunes the interval between backups, and {} takes none; a description needs the section \
@@ -150,7 +150,7 @@ pub(super) fn run(args: &TuneArgs, mut base: TestSpec) -> Result<u8> {
         cell: None,
         deployment: Default::default(),
         profile: None,
-        recoveries: None,
+        repeats: None,
         precision: None,
         controls: None,
         rto: args.rto,

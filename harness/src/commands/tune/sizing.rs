@@ -45,8 +45,8 @@ pub struct SizingArgs {
     #[arg(long, value_name = "SIZE", value_parser = value_size)]
     value_size: Option<Size>,
     /// How long the follower is down with --after lag; default: until the others have compacted their logs
-    #[arg(long = "downtime", alias = "away", value_name = "TIME")]
-    away: Option<Span>,
+    #[arg(long, value_name = "TIME")]
+    downtime: Option<Span>,
     /// Limit the disk of each server during cold recoveries, for example 125MiB/s
     #[arg(long, value_name = "RATE", value_parser = bandwidth)]
     disk_bandwidth: Option<Size>,
@@ -102,7 +102,7 @@ impl SizingArgs {
     pub fn restart_flag(&self) -> Option<&'static str> {
         let flags = [
             ("--from", self.source.is_some()),
-            ("--downtime", self.away.is_some()),
+            ("--downtime", self.downtime.is_some()),
             ("--disk-bandwidth", self.disk_bandwidth.is_some()),
             ("--disk-latency", self.disk_latency.is_some()),
         ];
@@ -121,7 +121,7 @@ pub fn complete(
 ) -> Result<()> {
     let (flags, spec) = (&args.sizing, &checked.spec);
     let is_lag = args.after.contains(&Fault::Lag);
-    if flags.away.is_some() && !is_lag {
+    if flags.downtime.is_some() && !is_lag {
         return Err(Failure::usage("--downtime needs --after lag"));
     }
     if let Some(why) = crate::run::prefill::why_no_texts(spec, checked.system.as_ref()) {
@@ -156,7 +156,7 @@ pub fn complete(
         if is_lag {
             // A run can neither start from the user's data, nor limit a disk.
             plan.downtime_s = flags
-                .away
+                .downtime
                 .map_or(DEFAULT_ABSENCE, |time| time.0)
                 .as_secs_f64();
             plan.is_isolated = false;

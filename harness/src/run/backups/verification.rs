@@ -217,7 +217,10 @@ impl Verifier<'_> {
                     return Ok(contents);
                 };
                 match client
-                    .invoke(read, MIN_READ_TIMEOUT.max(2 * system.late_after()))
+                    .invoke(
+                        read,
+                        MIN_READ_TIMEOUT.max(2 * system.properties().slow_response_threshold),
+                    )
                     .await
                 {
                     Outcome::Ok(result) => contents.push((read.clone(), result)),

@@ -74,10 +74,8 @@ impl ExternalFile {
         node: &NodeId,
         disk: &dyn Disk,
     ) -> testbed::Result<Option<Self>> {
-        let Some(scratch) = system
-            .operator()
-            .and_then(|operator| operator.scratch_files())
-        else {
+        // A store that is built in is known to keep all its data in the data directory.
+        let Some(scratch) = system.software().map(|software| software.scratch_files()) else {
             return Ok(None);
         };
         let server = (system.servers()).and_then(|servers| servers.processes().get(node));

@@ -95,7 +95,7 @@ impl Ledgers {
 
 async fn read_from(ctx: &Context, keys: &[Key], node: &NodeId) -> Option<Vec<Read>> {
     let (mut client, mut reads) = (ctx.system.connect(node).await.ok()?, Vec::new());
-    let timeout = READ_TIMEOUT.max(2 * ctx.system.late_after());
+    let timeout = READ_TIMEOUT.max(2 * ctx.system.properties().slow_response_threshold);
     for key in keys {
         let began = ctx.clock.now();
         let Outcome::Ok(Ret::List(elements)) =

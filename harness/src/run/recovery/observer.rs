@@ -15,7 +15,6 @@ use results::observe::Sample;
 use std::sync::Arc;
 use std::time::Duration;
 use systems::Client;
-use systems::internal::is_not_a_replica;
 use systems::log_excerpt::{self, Severity};
 use testbed::{Node, NodeId, Process};
 
@@ -82,7 +81,7 @@ impl Observer {
         }
         let can_read_markers = |requests: &Requests| {
             let marker = requests.marker(0);
-            marker.is_some_and(|(_, read)| ctx.system.supports_own(&read))
+            marker.is_some_and(|(_, read)| ctx.system.supports_local_read(&read))
         };
         let server = |node: &Arc<dyn Node>| Server {
             node: node.clone(),
@@ -111,7 +110,9 @@ impl Observer {
     pub fn has_own_reads(&self) -> bool {
         let key = || Key::Int(0);
         let reads = [Op::Read { key: key() }, Op::List { key: key() }];
-        reads.iter().any(|read| self.ctx.system.supports_own(read))
+        reads
+            .iter()
+            .any(|read| self.ctx.system.supports_local_read(read))
     }
 
     pub fn leader(&self) -> Option<NodeId> {
@@ -254,11 +255,11 @@ impl Server {
     async fn read_marker(&mut self, ctx: &Context, markers: Requests, newest: u64) -> Option<u64> {
         let (_, read) = markers.marker(0)?;
         let client = self.client(ctx).await?;
-        let outcome = client.read_own(&read, timeout(ctx)).await;
+        let outcome = client.read_local(&read, timeout(ctx)).await;
         // Reconnect, because a client may cache its reads for the lifetime of its connection.
         client.disconnect();
         // A server without a replica has nothing to catch up on.
-        if is_not_a_replica(ctx.system.as_ref(), &outcome) {
+        if ctx.system.is_not_a_replica(&outcome) {
             return Some(newest);
         }
         crate::watch::catch_up::number_in(&outcome)
@@ -300,7 +301,7 @@ impl Server {
         if !is_new && now < self.usage.time + USAGE_INTERVAL {
             return Some(false);
         }
-        let cpu = node.processor_time(&process).await.unwrap_or_default();
+        let cpu = node.cpu_time(&process).await.unwrap_or_default();
         // A file may vanish while the directory is being measured.
         let data_bytes = node.bytes(&systems::data_dir(node)).await.unwrap_or(0);
         let log = ctx.servers().ok()?.processes().log(node.id())?;
@@ -356,5 +357,5 @@ fn is_recent(ctx: &Context, time: Option<u64>) -> bool {
 }
 
 fn timeout(ctx: &Context) -> Duration {
-    REQUEST_TIMEOUT.max(2 * ctx.system.late_after())
+    REQUEST_TIMEOUT.max(2 * ctx.system.properties().slow_response_threshold)
 }

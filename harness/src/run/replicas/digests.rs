@@ -7,7 +7,7 @@ use checker::{UnknownReason, Verdict};
 use itertools::Itertools;
 use serde_json::Value;
 use std::collections::BTreeMap;
-use systems::internal::Digest;
+use systems::Digest;
 
 /// The name of the check.
 pub const DIGEST_CHECK: &str = "digest";

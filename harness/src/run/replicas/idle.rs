@@ -19,7 +19,6 @@ use itertools::Itertools;
 use nemesis::{Context, IdleRequest};
 use serde_json::json;
 use std::time::Duration;
-use systems::internal;
 use testbed::NodeId;
 use tokio::time::{Instant, sleep};
 
@@ -65,10 +64,7 @@ impl IdleComparison {
         self.nodes = self.reader.node_ids();
         self.nodes.retain(|node| !request.removed.contains(node));
         let (system, began) = (self.ctx.system.clone(), self.ctx.clock.now());
-        let (timeout, has_digest) = (
-            startup_timeout(system.as_ref()),
-            internal::has_digest(system.as_ref()),
-        );
+        let (timeout, has_digest) = (startup_timeout(system.as_ref()), system.digests().is_some());
         let (former, agreed_at) = self.agreed.take().unzip();
         let former = former.filter(|_| request.is_unchanged && self.is_really_idle);
         let mut pending = self.reader.choose();
@@ -159,7 +155,7 @@ impl IdleComparison {
 
     /// Reads the objects up to the first that differs, removing the others, and then the digests.
     async fn pass(&mut self, pending: &mut Vec<Object>, former: Option<&Digests>) -> Pass {
-        let promises = internal::promises(self.ctx.system.as_ref());
+        let promises = self.ctx.system.promises();
         let unreadable = || Pass::Unreadable("a local read has failed".into());
         let Some(mut clients) = self.reader.connect(&self.nodes).await else {
             return unreadable();
@@ -223,14 +219,10 @@ impl IdleComparison {
     }
 
     async fn digests(&self) -> systems::Result<Digests> {
-        let operator = self
-            .ctx
-            .system
-            .operator()
-            .filter(|operator| operator.has_digest());
-        let nodes = operator.into_iter().cartesian_product(&self.nodes);
-        let reads = nodes.map(|(operator, node)| async move {
-            Ok((node.to_string(), operator.digest(node).await?))
+        let digests = self.ctx.system.digests();
+        let nodes = digests.into_iter().cartesian_product(&self.nodes);
+        let reads = nodes.map(|(digests, node)| async move {
+            Ok((node.to_string(), digests.digest(node).await?))
         });
         try_join_all(Vec::from_iter(reads))
             .await
@@ -247,7 +239,7 @@ pub async fn describe_divergence(ctx: &Context, directory: &results::RunDir) -> 
     let has_diverged = has_event(|kind| matches!(kind, EventKind::ReplicaDiverged(_)))
         || super::final_finding(directory).is_some();
     let is_described = has_event(|kind| matches!(kind, EventKind::DigestFields { .. }));
-    if !has_diverged || is_described || !internal::has_digest(ctx.system.as_ref()) {
+    if !has_diverged || is_described || ctx.system.digests().is_none() {
         return Ok(());
     }
     let mut comparison = IdleComparison::new(ctx.clone(), Written::default(), false);
@@ -277,8 +269,8 @@ pub async fn compare_finally(
     directory: &results::RunDir,
     interrupt: &Interrupt,
 ) -> Result<Vec<String>> {
-    let has_digest = internal::has_digest(ctx.system.as_ref());
-    let is_partial = internal::promises(ctx.system.as_ref()).is_partial;
+    let has_digest = ctx.system.digests().is_some();
+    let is_partial = ctx.system.promises().is_partial;
     if !(has_digest || is_partial) || ctx.env.nodes().len() < 2 {
         return Ok(Vec::new());
     }

@@ -159,7 +159,7 @@ impl LiveComparison {
             .map(|(object, writes)| (rank(object, writes), object));
         let chosen = ranked.k_smallest(MAX_OBJECTS).map(|(_, object)| object);
         chosen
-            .filter(|object| self.ctx.system.supports_own(&object.read()))
+            .filter(|object| self.ctx.system.supports_local_read(&object.read()))
             .cloned()
             .collect()
     }
@@ -170,7 +170,7 @@ impl LiveComparison {
         clients: &mut BTreeMap<String, Box<dyn Client>>,
         object: &Object,
     ) -> Option<Reading> {
-        let timeout = REQUEST_TIMEOUT.max(2 * self.ctx.system.late_after());
+        let timeout = REQUEST_TIMEOUT.max(2 * self.ctx.system.properties().slow_response_threshold);
         let reads = clients.iter_mut().map(|(node, client)| async move {
             let copy = read_once(self.ctx.system.as_ref(), client.as_mut(), object, timeout)
                 .await

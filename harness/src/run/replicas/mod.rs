@@ -112,7 +112,7 @@ pub fn chosen(prepared: &PreparedRun, written: &Written) -> Vec<Object> {
         .map(|at| Object::Register(Key::Int(PRELOAD + at as i64)));
     let every = step(written.len() as u64, MAX_WORKLOAD_KEYS);
     let all = written.into_iter().step_by(every).chain(prefilled_objects);
-    all.filter(|object| system.supports_own(&object.read()))
+    all.filter(|object| system.supports_local_read(&object.read()))
         .collect()
 }
 
@@ -291,8 +291,8 @@ async fn read_once(
     object: &Object,
     deadline: Duration,
 ) -> std::result::Result<Option<Held>, String> {
-    match client.read_own(&object.read(), deadline).await {
-        outcome if systems::internal::is_not_a_replica(system, &outcome) => Ok(None),
+    match client.read_local(&object.read(), deadline).await {
+        outcome if system.is_not_a_replica(&outcome) => Ok(None),
         Outcome::Ok(Ret::Value(value)) => Ok(Some(Held::Value(value))),
         Outcome::Ok(Ret::List(mut list)) => {
             if store::object_type(object.key()) == ObjectType::Set {

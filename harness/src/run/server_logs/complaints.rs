@@ -8,8 +8,7 @@ use checker::fault_windows::FaultWindow;
 use checker::log_patterns::{LogPatterns, MAX_SHOWN_CHARS};
 use std::cell::Cell;
 use std::collections::BTreeSet;
-use systems::described::description::LogRules;
-use systems::internal::BackgroundWork;
+use systems::described::{BackgroundWork, LogRules};
 
 /// The categories of the patterns, as they follow "n1 logged a".
 pub const CAUGHT: &str = "caught programming error";

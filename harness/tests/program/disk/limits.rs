@@ -31,7 +31,7 @@ fn assert_verdict_of(description: &str, settings: &str, fault: &str, verdict: i3
         return;
     }
     let (_permit, sandbox) = (cluster_permit(), Sandbox::new());
-    let load = "nodes: 1, workloads: [ledger], time: 2s, rate: 100, clients: 3, min_ops: 5, prefill: 0B, quiet: 0s, filesystem: posix";
+    let load = "nodes: 1, workloads: [ledger], time: 2s, rate: 100, clients: 3, min_ops: 5, prefill: 0B, quiet_period: 0s, filesystem: posix";
     sandbox.write(
         "spec.yaml",
         &format!("{{{load}, settings: {{{settings}}}, schedule: [{fault}]}}"),

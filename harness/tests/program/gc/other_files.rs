@@ -224,7 +224,7 @@ fn files_in_every_directory_that_a_command_accepts_are_unchanged() {
 }
 
 fn write_specs(sandbox: &Sandbox) {
-    let quick = "{name: quick, system: \"null\", nemesis: [], time: 1s, quiet: 0s, rate: 200, min_ops: 10, prefill: 0B}";
+    let quick = "{name: quick, system: \"null\", nemesis: [], time: 1s, quiet_period: 0s, rate: 200, min_ops: 10, prefill: 0B}";
     sandbox.write("quick.yaml", quick);
     sandbox.write(
         "suite.yaml",

@@ -97,9 +97,12 @@ fn open(runtime: &Runtime) -> Arc<dyn Environment> {
         agent: Path::new(SHAKEDOWN).with_file_name("shakedown-agent"),
         programs: Vec::new(),
         name: "ssh",
-        told: Arc::new(|_| {}),
+        report: Arc::new(|_| {}),
     };
-    runtime.block_on(testbed::ssh::open(logins, plan)).unwrap()
+    let machines = logins.into_iter().map(Into::into).collect();
+    runtime
+        .block_on(testbed::ssh::open(machines, plan, Default::default()))
+        .unwrap()
 }
 
 fn shell(node: &dyn Node, script: &str) -> Program {

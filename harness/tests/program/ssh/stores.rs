@@ -136,7 +136,7 @@ fn slow_a_backup_of_one_machine_restores_all_of_them() {
 #[test]
 #[ignore = "runs inside a lab"]
 fn backup_verdict() {
-    let spec = "{nodes: 3, time: 5s, rate: 40, clients: 3, min_ops: 10, prefill: 0B, probe_every: 100ms, quiet: 0s, \
+    let spec = "{nodes: 3, time: 5s, rate: 40, clients: 3, min_ops: 10, prefill: 0B, probe_every: 100ms, quiet_period: 0s, \
                 settings: {backup.seconds: 1, backup.verify: last}, \
                 schedule: [{kind: lose-everything, target: all, start_ms: 3000, duration_ms: 100}]}";
     assert_verdict("shipper", spec, 0);

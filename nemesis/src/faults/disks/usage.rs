@@ -27,8 +27,7 @@ pub(crate) async fn await_first_write(ctx: &Context, targets: &[NodeId]) {
 
 /// Returns [`Error::NoEffect`] unless a target has data on its disk and the load has caused writes to some disk.
 pub(crate) async fn check(ctx: &Context, targets: &[NodeId]) -> Result<()> {
-    let is_in_bucket = systems::internal::restores_itself(ctx.system.as_ref())
-        && ctx.bucket()?.usage().uploaded_bytes > 0;
+    let is_in_bucket = ctx.system.restores_itself() && ctx.bucket()?.usage().uploaded_bytes > 0;
     if is_in_bucket || ctx.system.guarantees().kill_loses_unsynced {
         return Ok(());
     }
@@ -40,7 +39,10 @@ pub(crate) async fn check(ctx: &Context, targets: &[NodeId]) -> Result<()> {
             _ => return Ok(()),
         }
     }
-    let shared = ctx.env.shared_disk().filter(|_| ctx.system.shares_folder());
+    let shared = ctx
+        .env
+        .shared_disk()
+        .filter(|_| ctx.system.properties().uses_shared_dir);
     let mut other_disks = vec![shared];
     if activities.iter().any(|activity| activity.setup_bytes > 0) {
         other_disks.extend(ctx.env.nodes().iter().map(|node| node.disk()));

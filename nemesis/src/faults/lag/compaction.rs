@@ -68,7 +68,7 @@ pub(super) async fn by_indexes(
     let keeps_entries = ctx
         .system
         .monitor()
-        .is_some_and(|monitor| monitor.entries_kept().is_some());
+        .is_some_and(|monitor| monitor.retained_entries().is_some());
     let uses_filler = keeps_entries && filler::is_supported(ctx.system.as_ref());
     let timeout = if uses_filler {
         LONG_INTERVAL_TIMEOUT

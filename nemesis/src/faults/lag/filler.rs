@@ -45,7 +45,9 @@ pub(crate) struct Amount {
 impl Amount {
     /// Returns an amount that exceeds the system's retained log, or `None` if it declares none or the load is enough.
     pub fn beyond_retained_log(system: &dyn System) -> Option<Self> {
-        let entries = system.monitor().and_then(|monitor| monitor.entries_kept());
+        let entries = system
+            .monitor()
+            .and_then(|monitor| monitor.retained_entries());
         let rules = system
             .snapshots()
             .map(|snapshots| snapshots.rules())
@@ -70,7 +72,7 @@ impl Amount {
     pub fn beyond_interval(system: &dyn System, entries: u64) -> Option<Self> {
         let kept = system
             .monitor()
-            .and_then(|monitor| monitor.entries_kept())
+            .and_then(|monitor| monitor.retained_entries())
             .unwrap_or(0)
             .max(entries);
         let writes = kept + FEW_ENTRIES;
@@ -146,9 +148,9 @@ impl Filler {
     /// Writes this amount to the servers other than `absent`. With `is_bulk`, it uses the store's fastest protocol.
     pub async fn write(ctx: &Context, absent: &NodeId, amount: Amount, is_bulk: bool) {
         let has_programs = if is_bulk {
-            systems::internal::writers_are_programs(ctx.system.as_ref())
+            ctx.system.writers_are_programs()
         } else {
-            ctx.system.clients_are_programs()
+            ctx.system.properties().clients_are_programs
         };
         let writers = if amount.bytes >= VALUE_BYTES.0 {
             KEYS
@@ -181,8 +183,8 @@ impl Filler {
         let last_values = self.last_values.lock().clone();
         for (writer, values) in last_values {
             let read = Op::Read { key: key(writer) };
-            if ctx.system.supports_own(&read) {
-                let held = client.read_own(&read, request_timeout(ctx)).await;
+            if ctx.system.supports_local_read(&read) {
+                let held = client.read_local(&read, request_timeout(ctx)).await;
                 if !matches!(held, Outcome::Ok(Ret::Value(held)) if values.contains(&held)) {
                     return false;
                 }
@@ -202,9 +204,7 @@ impl Filler {
         // Use fresh values, because one that the follower has seen before could be sent as a reference.
         let mut stream = Stream::derive(ctx.clock.now(), &format!("nemesis/filler {writer}"));
         for node in nodes.iter().cycle().skip(writer) {
-            if let Ok(mut client) =
-                systems::internal::connect_writer(ctx.system.as_ref(), node, self.is_bulk).await
-            {
+            if let Ok(mut client) = ctx.system.connect_writer(node, self.is_bulk).await {
                 while self.entropy() < goal {
                     let value =
                         Value::Text(random_text(&mut stream, self.value_bytes as usize).into());

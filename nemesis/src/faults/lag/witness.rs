@@ -43,7 +43,7 @@ impl<'a> Witness<'a> {
     pub fn bytes_received(&self) -> Option<u64> {
         let before = self
             .bytes_before
-            .filter(|_| !self.ctx.system.shares_folder())?;
+            .filter(|_| !self.ctx.system.properties().uses_shared_dir)?;
         Some(bytes_to(self.ctx, &self.follower)? - before)
     }
 

@@ -147,7 +147,9 @@ impl Round<'_, '_> {
         let mut killed_sender = None;
         if let Some(change) = change {
             run.announce_healing(&change).await?;
-            if change.fault.kind == Kind::Kill && run.ctx.system.restart() == Restart::AllNodes {
+            if change.fault.kind == Kind::Kill
+                && run.ctx.system.properties().restart == Restart::AllNodes
+            {
                 // The follower may not respond until its sender runs again.
                 killed_sender = Some(change);
             } else {

@@ -58,6 +58,7 @@ pub struct Test {
     /// Expected duration of a run.
     pub takes_s: f64,
     /// The complete test spec.
+    #[serde(deserialize_with = "crate::migrate::spec_with_current_names")]
     pub spec: serde_json::Value,
 }
 
@@ -220,6 +221,7 @@ pub struct FailingSeed {
     /// The run directory, relative to that of the suite run.
     pub run: String,
     /// The complete spec of the failing test.
+    #[serde(deserialize_with = "crate::migrate::spec_with_current_names")]
     pub spec: serde_json::Value,
 }
 

@@ -136,10 +136,10 @@ impl Client for Gated {
         self.client.trace(op, deadline).await
     }
 
-    async fn read_own(&mut self, read: &Op, deadline: Duration) -> Outcome {
+    async fn read_local(&mut self, read: &Op, deadline: Duration) -> Outcome {
         match self.refusal() {
             Some(refusal) => refusal,
-            None => self.client.read_own(read, deadline).await,
+            None => self.client.read_local(read, deadline).await,
         }
     }
 

@@ -27,25 +27,25 @@ pub async fn create(node: &NodeContext, number: u32) -> Result<PathBuf> {
 }
 
 async fn recreate(node: &NodeContext, directory: PathBuf) -> Result<PathBuf> {
-    node.node().remove_folder(&directory).await?;
-    node.node().make_folder(&directory).await?;
+    node.node().remove_dir(&directory).await?;
+    node.node().create_dir(&directory).await?;
     Ok(directory)
 }
 
 /// Deletes the backups up to number `last`, except those in `retained`.
 pub async fn remove_except(node: &NodeContext, last: u32, retained: &[u32]) -> Result<()> {
     if retained.is_empty() {
-        return Ok(node.node().remove_folder(&root(node)).await?);
+        return Ok(node.node().remove_dir(&root(node)).await?);
     }
     for number in (1..=last).filter(|number| !retained.contains(number)) {
-        node.node().remove_folder(&directory(node, number)).await?;
+        node.node().remove_dir(&directory(node, number)).await?;
     }
     Ok(())
 }
 
 /// Makes a backup survive a reset of its machine, and returns its size.
 pub async fn keep(node: &NodeContext, directory: &Path) -> Result<u64> {
-    if node.deployment.installation.elsewhere {
+    if node.deployment.installation.is_remote {
         shell(
             node,
             "backup",
@@ -68,7 +68,7 @@ pub async fn copy(
     let copy = recreate(to, root(to).join("restore")).await?;
     for number in backup.bases.iter().chain([&backup.number]) {
         let source = directory(from, *number);
-        if to.deployment.installation.elsewhere && from.node().id() != to.node().id() {
+        if to.deployment.installation.is_remote && from.node().id() != to.node().id() {
             transfer((from, &source), (to, &copy), timeout).await?;
         } else {
             shell(
@@ -88,7 +88,7 @@ pub async fn copy(
 pub async fn upload(file: &Path, to: &NodeContext, copy: &Path) -> Result<u64> {
     let failed = |error| Error::Failed(format!("copy {}: {error}", file.display()));
     let mut source = File::open(file).map_err(failed)?;
-    if !to.deployment.installation.elsewhere {
+    if !to.deployment.installation.is_remote {
         // Unlike `fs::copy`, this makes a writable copy of a read-only file.
         return File::create(copy)
             .and_then(|mut copy| std::io::copy(&mut source, &mut copy))

@@ -1,7 +1,7 @@
 //! Semantic validation of a description: fields must be consistent, and each placeholder must be defined where it is
 //! used.
 
-use super::{Addresses, Description, EmptyResolver, Extensions, ListScope, Request, Template};
+use super::{Addresses, Description, EmptyResolver, ListScope, Operation, Request, Template};
 use crate::described::client::PREVIOUS;
 use crate::described::object_storage;
 use crate::described::operations::{self, CLIENT_LOCAL_READS, KNOWN, LOCAL_READS, WATCH_PROGRESS};
@@ -126,7 +126,7 @@ impl Description {
         self.check_server()?;
         self.check_local_reads()?;
         self.check_local_requests()?;
-        for (name, command) in &self.by_hand {
+        for (name, command) in &self.cli_commands {
             let path = &format!("cli-commands.{name}");
             let Some((_, own)) = KNOWN.iter().find(|(known, _)| known == name) else {
                 return refuse(path, "no such operation");
@@ -135,27 +135,47 @@ impl Description {
             check_templates(path, [command], &known)?;
         }
         self.check_client()?;
-        self.check_operations()
+        self.check_operations()?;
+        self.check_lookups()?;
+        self.check_nodes()?;
+        self.check_tasks()?;
+        self.check_digest()?;
+        self.check_cluster()?;
+        self.check_logs()?;
+        self.check_trade_offs()?;
+        self.check_storage()?;
+        self.check_procedures()
     }
 
-    pub(super) fn check_extensions(&self, extensions: &Extensions) -> Checked {
-        self.check_nodes(&extensions.nodes)?;
-        self.check_operator(extensions)?;
-        self.check_lookups(extensions)?;
-        if let Some(when) = &extensions.logs.when {
-            at_path("logs", when.check(&self.settings))?;
+    fn check_logs(&self) -> Checked {
+        for (path, pattern) in self.logs.patterns() {
+            if pattern.trim().is_empty() || pattern.contains('\n') {
+                return refuse(path, "a pattern must be a non-empty part of a single line");
+            }
         }
-        if let Some(bucket) = &extensions.bucket {
+        match &self.logs.when {
+            Some(when) => at_path("logs", when.check(&self.settings)),
+            None => Ok(()),
+        }
+    }
+
+    fn check_trade_offs(&self) -> Checked {
+        for (name, trade_off) in &self.trade_offs {
+            if trade_off.lacks_faults() {
+                let problem = "a stale read needs `during`, such as [partition, pause]";
+                return refuse(&format!("trade-offs.{name}"), problem);
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks the sections `bucket`, `durability` and `integrity`.
+    fn check_storage(&self) -> Checked {
+        if let Some(bucket) = &self.bucket {
             at_path("bucket", bucket.check(self))?;
         }
-        at_path(
-            "durability.may-lose",
-            extensions.durability.check(&self.settings),
-        )?;
-        if self.is_library() && extensions.library.is_none() {
-            return refuse("client.program", "the command must not be empty");
-        }
-        if extensions
+        at_path("durability.may-lose", self.durability.check(&self.settings))?;
+        if self
             .integrity
             .0
             .last()
@@ -166,7 +186,12 @@ impl Description {
                 "`ok` is needed to recognize the result for intact data, as in `ok: {json: ok}`",
             );
         }
-        for (path, procedure) in extensions.procedures() {
+        Ok(())
+    }
+
+    /// Checks the sections that consist of an operator's procedures.
+    fn check_procedures(&self) -> Checked {
+        for (path, procedure) in self.procedures() {
             let own: &[&[&str]] = match path {
                 "backup.full" => &[&["backup", "backup.number"]],
                 "backup.incremental" => &[&["backup", "backup.number", "base"]],
@@ -181,39 +206,36 @@ impl Description {
             }
         }
         let into_owned_path = |(path, problem): (&str, String)| (path.to_owned(), problem);
-        if let Some(snapshots) = &extensions.snapshots {
+        if let Some(snapshots) = &self.snapshots {
             snapshots.check().map_err(into_owned_path)?;
-            if snapshots.repairs_by_wipe()
-                && extensions.wipe.is_none()
-                && extensions.members.is_none()
-            {
+            if snapshots.repairs_by_wipe() && self.wipe.is_none() && self.members.is_none() {
                 let problem = "`wipe` needs the section `wipe` or `members`; with `wipe: {}` the server just restarts";
                 return refuse(crate::described::snapshots::REPAIR, problem);
             }
             check_templates("snapshots.retains", &snapshots.retains, &self.names(&[]))?;
         }
-        if let Some(tuning) = &extensions.tuning {
+        if let Some(tuning) = &self.tuning {
             tuning
                 .check(&self.settings, &self.node_names(&[]))
                 .map_err(into_owned_path)?;
         }
-        if let Some(members) = &extensions.members {
+        if let Some(members) = &self.members {
             members.check().map_err(into_owned_path)?;
-        } else if extensions.wipe.as_ref().is_some_and(|wipe| wipe.replace) {
+        } else if self.wipe.as_ref().is_some_and(|wipe| wipe.replace) {
             return refuse("wipe.replace", "this field needs the section `members`");
         }
-        let backup = extensions.backup.as_ref();
+        let backup = self.backup.as_ref();
         backup.map_or(Ok(()), |backup| {
             backup.check(&self.settings).map_err(into_owned_path)
         })
     }
 
     /// Checks the requests of each operation that precede its last one.
-    fn check_lookups(&self, extensions: &Extensions) -> Checked {
+    fn check_lookups(&self) -> Checked {
         for (name, own) in operations::all() {
-            let (path, lookups) = (&format!("operations.{name}"), extensions.lookups(name));
+            let (path, lookups) = (&format!("operations.{name}"), self.lookups(name));
             let known = self.node_names(&[&OPERATION, own]);
-            let requests = lookups.iter().chain(self.operations.get(name));
+            let requests = lookups.iter().chain(self.request(name));
             for (position, request) in requests.enumerate() {
                 let known = |name: &Placeholder| match name.name.strip_prefix(PREVIOUS) {
                     Some(_) if position == 0 => Err(format!(
@@ -240,16 +262,10 @@ impl Description {
         Ok(())
     }
 
-    fn check_operator(&self, extensions: &Extensions) -> Checked {
-        let tasks = extensions
-            .maintenance
-            .iter()
-            .map(|(name, task)| ("maintenance", name, task.clone()));
-        let traffic = extensions
-            .traffic
-            .iter()
-            .map(|(name, traffic)| ("traffic", name, traffic.clone().into()));
-        for (section, name, task) in tasks.chain(traffic) {
+    fn check_tasks(&self) -> Checked {
+        let tasks = self.maintenance.iter().map(|task| ("maintenance", task));
+        let traffic = self.traffic.iter().map(|task| ("traffic", task));
+        for (section, (name, task)) in tasks.chain(traffic) {
             let path = &format!("{section}.{name}");
             if section == "traffic" && (name.is_empty() || !name.chars().all(is_plain)) {
                 return refuse(path, PLAIN_NAME);
@@ -260,7 +276,11 @@ impl Description {
                 task.check(&self.settings, self.client.is_some(), &known),
             )?;
         }
-        for (name, steps) in &extensions.digest {
+        Ok(())
+    }
+
+    fn check_digest(&self) -> Checked {
+        for (name, steps) in &self.digest {
             let path = &format!("digest.{name}");
             at_path(path, steps::check(&steps.0, &self.node_names(&[])))?;
             if steps.0.last().is_none_or(|step| step.value.is_none()) {
@@ -273,24 +293,24 @@ impl Description {
                 return refuse(path, "`client` needs a client program");
             }
         }
-        if let Some(detection) = &extensions.cluster.failure_detection {
+        Ok(())
+    }
+
+    fn check_cluster(&self) -> Checked {
+        if let Some(detection) = &self.cluster.failure_detection {
             check_templates(
                 "cluster.failure-detection",
                 detection.templates(),
                 &self.names(&[]),
             )?;
         }
-        check_templates(
-            "cluster.replicas",
-            &extensions.cluster.replicas,
-            &self.names(&[]),
-        )
+        check_templates("cluster.replicas", &self.cluster.replicas, &self.names(&[]))
     }
 
-    fn check_nodes(&self, nodes: &nodes::Section) -> Checked {
+    fn check_nodes(&self) -> Checked {
         let known = self.node_names(&[]);
         let is_host_name = |name: &str| !name.is_empty() && name.chars().all(is_plain);
-        for (index, entry) in nodes.0.iter().enumerate() {
+        for (index, entry) in self.nodes.0.iter().enumerate() {
             let path = &format!("nodes[{index}]");
             if self.image_name().is_none() {
                 return refuse("nodes", "this section needs an `image` or a `root`");
@@ -298,7 +318,7 @@ impl Description {
             if let Some(name) = entry.names().find(|name| !is_host_name(name)) {
                 return refuse(path, format!("{name:?} is not a host name"));
             }
-            if entry.repeat && index + 1 < nodes.0.len() {
+            if entry.repeat && index + 1 < self.nodes.0.len() {
                 return refuse(path, "only the last entry can have `repeat`");
             }
             if !entry.mounts.keys().all(|path| is_mount_point(path)) {
@@ -361,6 +381,9 @@ impl Description {
         let Some(client) = &self.client else {
             return Ok(());
         };
+        if client.program.is_empty() && self.library.is_none() {
+            return refuse("client.program", "the command must not be empty");
+        }
         if let Some(name) = client
             .operations
             .iter()
@@ -403,7 +426,7 @@ impl Description {
             let problem = "define a request for each operation, or a client program";
             return refuse("operations", problem);
         }
-        for (name, request) in &self.operations {
+        for (name, Operation { request, .. }) in &self.operations {
             let path = &format!("operations.{name}");
             let Some((_, own)) = operations::all().find(|(known, _)| known == name) else {
                 let known = suggestion(name, &operations::names());
@@ -434,9 +457,13 @@ impl Description {
     }
 
     fn check_local_reads(&self) -> Checked {
-        for (name, request) in &self.own {
+        for (name, request) in &self.local_reads {
             let path = &format!("local-reads.{name}");
-            if self.client.iter().any(|client| client.own.contains(name)) {
+            if self
+                .client
+                .iter()
+                .any(|client| client.local_reads.contains(name))
+            {
                 return refuse(
                     path,
                     "`client.local-reads` lists this read too; remove one of them",
@@ -452,7 +479,7 @@ impl Description {
             }
             check_requests(path, [request], &self.node_names(&[&OPERATION]))?;
         }
-        let mut client_reads = self.client.iter().flat_map(|client| &client.own);
+        let mut client_reads = self.client.iter().flat_map(|client| &client.local_reads);
         if let Some(name) = client_reads.find(|name| !CLIENT_LOCAL_READS.contains(&name.as_str())) {
             let problem = format!("`{name}` is not a read; known: read, list");
             return refuse("client.local-reads", problem);
@@ -464,15 +491,20 @@ impl Description {
     fn check_local_requests(&self) -> Checked {
         let is_local =
             |request: &Request| !request.command.is_empty() || !request.client.is_empty();
-        for (path, requests) in [("operations", &self.operations), ("local-reads", &self.own)] {
-            if let Some((name, _)) = requests.iter().find(|(_, request)| is_local(request)) {
+        let operations = self.operations.iter();
+        let operations =
+            operations.map(|(name, operation)| ("operations", name, &operation.request));
+        let reads = self.local_reads.iter();
+        let reads = reads.map(|(name, request)| ("local-reads", name, request));
+        for (section, name, request) in operations.chain(reads) {
+            if is_local(request) {
                 let problem = "an operation must be a network request; for anything else, write a client program";
-                return refuse(&format!("{path}.{name}"), problem);
+                return refuse(&format!("{section}.{name}"), problem);
             }
         }
         let server = &self.server;
         let own = [
-            ("server.bootstrap", server.form.as_slice()),
+            ("server.bootstrap", server.bootstrap.as_slice()),
             ("server.ready", &server.ready.0),
             ("server.status", &server.status.0),
             ("server.transfer", server.transfer.as_slice()),
@@ -501,14 +533,14 @@ impl Description {
         let commands = server.prepare.iter().chain(server.helpers.values());
         let all = server.start.iter().chain(commands.flatten());
         let mut names = all.chain(server.node_templates()).flat_map(Template::names);
-        if server.addresses == Addresses::Own && names.any(|name| name.name == "first.addr") {
+        if server.addresses == Addresses::PerPeer && names.any(|name| name.name == "first.addr") {
             let problem = "with `per-peer` addresses servers must reach the first one at `{first:PORT}`; `{first.addr}` \
                            would bypass the proxies that cut their links";
             return refuse("server.addresses", problem);
         }
         check_templates("server.version", &server.version, on_node)?;
         check_templates("server.jar", &server.jar, &self.names(&[&STATIC]))?;
-        if let Some(late) = server.late_after
+        if let Some(late) = server.slow_response_threshold
             && !(1..=30_000).contains(&late.0.as_millis())
         {
             return refuse(
@@ -516,7 +548,7 @@ impl Description {
                 "must be between 1ms and 30s",
             );
         }
-        check_templates("server.retained-entries", &server.keeps_entries, on_node)?;
+        check_templates("server.retained-entries", &server.retained_entries, on_node)?;
         for (i, command) in server.prepare.iter().enumerate() {
             check_templates(&format!("server.prepare[{i}]"), command, on_node)?;
         }
@@ -537,13 +569,13 @@ impl Description {
         let lists = server
             .lists
             .keys()
-            .filter(|name| !server.texts.contains_key(*name));
+            .filter(|name| !server.first_or_others.contains_key(*name));
         let in_text = self.names(&[&NODE, &Vec::from_iter(lists.map(String::as_str))]);
-        for (name, text) in &server.texts {
+        for (name, text) in &server.first_or_others {
             let both = [&text.first, &text.others];
             check_templates(&format!("server.first-or-others.{name}"), both, &in_text)?;
         }
-        check_requests("server.bootstrap", &server.form, on_node)?;
+        check_requests("server.bootstrap", &server.bootstrap, on_node)?;
         check_requests("server.ready", &server.ready.0, on_node)?;
         check_requests("server.status", &server.status.0, on_node)?;
         let with_target = self.node_names(&[&TARGET]);
@@ -552,7 +584,11 @@ impl Description {
 
     /// Like [`Self::names`], and also accepts everything that has a value on a node.
     fn node_names(&self, more: &[&[&str]]) -> impl Fn(&Placeholder) -> Result<(), String> + use<> {
-        let defined = self.server.lists.keys().chain(self.server.texts.keys());
+        let defined = self
+            .server
+            .lists
+            .keys()
+            .chain(self.server.first_or_others.keys());
         let mut defined = Vec::from_iter(defined.map(String::as_str));
         if self.has_bucket() {
             defined.extend(object_storage::PLACEHOLDERS);
@@ -577,11 +613,78 @@ impl Description {
 
 #[cfg(test)]
 mod tests {
+    use super::Description;
+
+    const STORE: &str =
+        "system: a\nport: 1\nserver: {start: [a]}\noperations: {read: {get: /, value: json}}\n";
+
     #[test]
     fn an_unknown_placeholder_in_a_variable_is_rejected_with_its_location() {
         let text = "system: a\nport: 1\nserver:\n  start: [a]\n  environment:\n    ID: '{nod}'";
-        let refusal = super::Description::parse(text, "a.yaml").unwrap_err();
+        let refusal = Description::parse(text, "a.yaml").unwrap_err();
         let expected = "a.yaml:6:9: server.environment.ID: `{nod}` is not defined here";
         assert!(refusal.to_string().starts_with(expected), "{refusal}");
+    }
+
+    #[test]
+    fn mistakes_in_sections_are_refused_with_their_line() {
+        for (section, named) in [
+            ("log: {}", "logs"),
+            ("logs: {forbids: [a]}", "forbid"),
+            ("nodes: [{aliases: [a]}]", "needs an `image`"),
+            ("nodes: [{aliases: ['a b']}]\nimage: a", "not a host name"),
+            ("nodes: [{repeat: true}, {}]\nimage: a", "only the last"),
+            ("nodes: [{mounts: {a: b}}]\nimage: a", "absolute"),
+            (
+                "nodes: [{start: ['{nodes.0.addr}']}]\nimage: a",
+                "is not defined here",
+            ),
+            ("cluster: {restart: everyone}", "all-nodes"),
+            ("logs: {allow: ['']}", "non-empty"),
+            (
+                "logs: {background: [{failed: a, succeeded: ''}]}",
+                "non-empty",
+            ),
+            ("snapshots: {installed: ['']}", "non-empty"),
+            ("snapshots: {retains: much}", "not a size"),
+            (
+                "snapshots: {stranded: {logs: [a], repair: wipe}}",
+                "needs the section `wipe`",
+            ),
+            (
+                "snapshots: {stranded: {logs: [a], repair: erase}}",
+                "expected `wipe`",
+            ),
+            (
+                "snapshots: {stranded: {logs: [a], repair: {got: /}}}",
+                "`got`",
+            ),
+            (
+                "snapshots: {take: {get: '/{target}'}}",
+                "`{target}` is not defined here",
+            ),
+            (
+                "members: {list: {get: /}, remove: {get: /}}",
+                "`value` is needed",
+            ),
+            ("wipe: {replace: true}", "needs the section `members`"),
+            ("wipe: {finish: {client: [a]}}", "needs a client program"),
+            ("backup: {full: {get: /}}", "`restore` or `load`"),
+            (
+                "backup: {full: {get: /}, restore: {get: /}}",
+                "must be a `command`",
+            ),
+            (
+                "backup: {full: {get: '/{base}'}, load: {get: /}}",
+                "`{base}` is not defined here",
+            ),
+        ] {
+            let error = Description::parse(&format!("{STORE}{section}"), "a.yaml").unwrap_err();
+            let error = error.to_string();
+            assert!(
+                error.starts_with("a.yaml:5:") && error.contains(named),
+                "{error}"
+            );
+        }
     }
 }

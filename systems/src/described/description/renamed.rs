@@ -1,6 +1,6 @@
-//! The former names of a description's fields and values.
+//! The former names of a description's fields and values, which users' files and stored runs may still have.
 //!
-//! The parser accepts them through `#[serde(alias)]`. This table makes them known to error messages and the JSON schema.
+//! The parser accepts them through `#[serde(alias)]`. This table lets an error find the line of a field under either name.
 
 use super::Description;
 use serde_json::Value;
@@ -25,17 +25,20 @@ pub(super) const RENAMED: Renamed = Renamed::new(&[
 ]);
 
 impl Description {
-    /// Returns the file as JSON, with the former name of every field and value that was renamed. Scripts read this form.
-    pub fn to_json_with_former_names(&self) -> Result<Value, serde_yaml::Error> {
+    /// Returns the file as JSON, with the current name of every field and value. Scripts read this form.
+    pub fn to_json(&self) -> Result<Value, serde_yaml::Error> {
         let mut file: Value = serde_yaml::from_str(&self.text)?;
         for section in ["", "/server", "/client"] {
             file.pointer_mut(section).into_iter().for_each(rename_keys);
         }
-        for field in ["/server/user", "/server/addresses"] {
+        for (field, current) in [
+            ("/server/user", "unprivileged"),
+            ("/server/addresses", "per-peer"),
+        ] {
             if let Some(value) = file.pointer_mut(field)
-                && let Some(former) = value.as_str().and_then(|name| RENAMED.former(name))
+                && value.as_str() == RENAMED.former(current)
             {
-                *value = former.into();
+                *value = current.into();
             }
         }
         let status = match file.pointer_mut("/server/status") {
@@ -44,7 +47,7 @@ impl Description {
         };
         for request in status {
             rename_keys(request);
-            request.get_mut("tells").into_iter().for_each(rename_keys);
+            request.get_mut("reports").into_iter().for_each(rename_keys);
         }
         Ok(file)
     }
@@ -52,10 +55,9 @@ impl Description {
 
 fn rename_keys(section: &mut Value) {
     if let Value::Object(fields) = section {
-        let entries = std::mem::take(fields).into_iter();
-        fields.extend(
-            entries.map(|(name, value)| (RENAMED.former(&name).map_or(name, str::to_owned), value)),
-        );
+        for (name, value) in std::mem::take(fields) {
+            fields.insert(RENAMED.current(&name).to_owned(), value);
+        }
     }
 }
 
@@ -82,7 +84,7 @@ pub(super) mod tests {
           retained-entries: [5]
           retained-entries-since: {'2.0': 7}
           status: {get: /, is-leader: {text: a}, reports: {snapshots-installed: json.n}}";
-    pub const FORMER: &str = "
+    const FORMER: &str = "
         system: a
         port: 1
         upkeep: {vacuum: {command: [a]}}
@@ -118,9 +120,9 @@ pub(super) mod tests {
         ] {
             let [mut new, mut old] =
                 [&current, &former].map(|text| Description::parse(text, "a.yaml").unwrap());
-            let expected: Value = serde_yaml::from_str(&former).unwrap();
+            let expected: Value = serde_yaml::from_str(&current).unwrap();
             for description in [&mut new, &mut old] {
-                assert_eq!(description.to_json_with_former_names().unwrap(), expected);
+                assert_eq!(description.to_json().unwrap(), expected);
                 description.text.clear();
             }
             assert_eq!(format!("{new:?}"), format!("{old:?}"));

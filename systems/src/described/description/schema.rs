@@ -1,10 +1,9 @@
 //! The JSON schema of descriptions, for editors.
 //!
 //! It is derived from the types that the file is parsed into, and their doc comments become its descriptions. This module
-//! adds the types that have a deserializer of their own, and the former names.
+//! adds the types that have a deserializer of their own.
 
-use super::renamed::RENAMED;
-use super::{Description, Extensions, OneOrMany, Request, StatusField, Template};
+use super::{Description, OneOrMany, Request, StatusField, Template};
 use crate::described::operations::{LOCAL_READS, names};
 use crate::described::response::{Conditions, Selector};
 use schemars::transform::{RecursiveTransform, RestrictFormats, Transform};
@@ -15,19 +14,11 @@ use std::borrow::Cow;
 impl Description {
     /// Returns the JSON schema of a description file.
     pub fn schema() -> Value {
-        let mut generator = SchemaGenerator::default();
-        let mut extensions = Extensions::json_schema(&mut generator);
-        let mut schema = generator.into_root_schema_for::<Self>();
-        if let Some(Value::Object(fields)) = schema.get_mut("properties")
-            && let Some(Value::Object(sections)) = extensions.remove("properties")
-        {
-            fields.extend(sections);
-        }
+        let mut schema = SchemaGenerator::default().into_root_schema_for::<Self>();
         let alternatives = json!([{"required": ["port", "server"]}, {"required": ["maelstrom"]}, {"required": ["library"]}]);
         schema.insert("anyOf".into(), alternatives);
         RestrictFormats::default().transform(&mut schema);
         RecursiveTransform(remove_placeholder_default).transform(&mut schema);
-        RecursiveTransform(add_former_names).transform(&mut schema);
         schema.to_value()
     }
 }
@@ -36,33 +27,6 @@ impl Description {
 fn remove_placeholder_default(schema: &mut Schema) {
     if (schema.get("default")).is_some_and(|default| default.is_null() || *default == 0) {
         schema.remove("default");
-    }
-}
-
-/// Adds a deprecated copy of each renamed field or enum value under its former name.
-fn add_former_names(schema: &mut Schema) {
-    let deprecated = |original: &Value, name: &str| {
-        let mut copy = original.clone();
-        copy["deprecated"] = true.into();
-        copy["description"] = format!("The former name of `{name}`.").into();
-        copy
-    };
-    if let Some(Value::Object(fields)) = schema.get_mut("properties") {
-        let former = fields.iter().filter_map(|(name, field)| {
-            Some((RENAMED.former(name)?.to_owned(), deprecated(field, name)))
-        });
-        let former = Vec::from_iter(former);
-        fields.extend(former);
-    }
-    if let Some(Value::Array(variants)) = schema.get_mut("oneOf") {
-        let former = variants.iter().filter_map(|variant| {
-            let name = variant["const"].as_str()?;
-            let mut copy = deprecated(variant, name);
-            copy["const"] = RENAMED.former(name)?.into();
-            Some(copy)
-        });
-        let former = Vec::from_iter(former);
-        variants.extend(former);
     }
 }
 
@@ -168,7 +132,7 @@ impl<T: JsonSchema> JsonSchema for OneOrMany<T> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::renamed::tests::{CURRENT, FORMER};
+    use super::super::renamed::tests::CURRENT;
     use super::*;
     use crate::described::shipped;
 
@@ -226,13 +190,11 @@ mod tests {
     }
 
     #[test]
-    fn the_schema_accepts_the_shipped_descriptions_and_former_names() {
+    fn the_schema_accepts_the_shipped_descriptions() {
         for description in shipped::all() {
             assert!(accepts(&description.text), "{}", description.system);
-            let former = description.to_json_with_former_names().unwrap();
-            assert!(accepts(&former.to_string()), "{}", description.system);
         }
-        assert!(accepts(CURRENT) && accepts(FORMER));
+        assert!(accepts(CURRENT));
     }
 
     #[test]

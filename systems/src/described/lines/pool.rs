@@ -68,7 +68,7 @@ impl ClientPool {
         let container =
             installation.for_client(description, program.as_deref().unwrap_or_default())?;
         if let (Some(program), None) = (&mut program, &container) {
-            let found = find(program, &description.folder, &description.server.paths);
+            let found = find(program, &description.directory, &description.server.paths);
             let found = found.ok_or_else(|| {
                 let name = &description.system;
                 Error::Failed(format!(
@@ -92,20 +92,20 @@ impl ClientPool {
         let command = fill_all(description.client_command(), &resolver);
         Self {
             clocks: client
-                .filter(|client| client.stamps)
+                .filter(|client| client.timestamps)
                 .map(|_| ClientClocks::default()),
             parallel: client.map_or(1, |client| client.parallel),
             // Arguments that depend on the run are filled in when it begins.
             command: Mutex::new(with_program(command.unwrap_or_default(), &program)),
             program,
             container: Mutex::new(container),
-            directory: Mutex::new(description.folder.clone()),
+            directory: Mutex::new(description.directory.clone()),
             files: description.files,
             log: Mutex::default(),
             idle: Mutex::default(),
             hang_timeout: description
                 .server
-                .late_after
+                .slow_response_threshold
                 .map_or(HANG_TIMEOUT, |late| HANG_TIMEOUT + 8 * late.0),
             requests: AtomicU64::new(1),
             slots: AtomicU64::new(1),
@@ -138,9 +138,11 @@ impl ClientPool {
     /// Sets the directory and the host names of the client container, if there is one, for the current run.
     pub fn configure_container(&self, dir: &Path, hosts: Vec<(std::net::IpAddr, String)>) {
         if let Some(container) = self.container.lock().as_mut() {
-            container.visible.retain(|path| *path != container.folder);
+            container
+                .visible
+                .retain(|path| *path != container.directory);
             container.visible.push(dir.to_owned());
-            container.folder = dir.to_owned();
+            container.directory = dir.to_owned();
             container.hosts = hosts;
             container.workdir = self.directory.lock().clone();
         }
@@ -148,9 +150,9 @@ impl ClientPool {
 
     /// Returns the protocol errors that make the history unreliable, as sentences. Empty if all responses were
     /// understood.
-    pub fn misunderstood(&self) -> Vec<String> {
+    pub fn malformed_responses(&self) -> Vec<String> {
         let mut why = Vec::new();
-        let (count, shown) = &*self.stats.misunderstood.lock();
+        let (count, shown) = &*self.stats.malformed.lock();
         if *count > 0 {
             let shown = shown.join("; ");
             why.push(format!(

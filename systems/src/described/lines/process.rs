@@ -51,12 +51,12 @@ pub(super) struct ResponseStats {
     pub running: AtomicUsize,
     /// Number of processes that were killed before any response had been received.
     pub silent_starts: AtomicU64,
-    pub misunderstood: Mutex<(u64, Vec<String>)>,
+    pub malformed: Mutex<(u64, Vec<String>)>,
 }
 
 impl ResponseStats {
-    pub fn misunderstood(&self, what: String) {
-        let (count, shown) = &mut *self.misunderstood.lock();
+    pub fn record_malformed(&self, what: String) {
+        let (count, shown) = &mut *self.malformed.lock();
         *count += 1;
         if shown.len() < MAX_QUOTED_LINES {
             shown.push(text::shown::abbreviate(&what, MAX_QUOTED_BYTES).into_owned());
@@ -165,7 +165,7 @@ async fn listen(output: ChildStdout, inbox: Arc<Mutex<Inbox>>, stats: Arc<Respon
 impl Inbox {
     fn deliver(&mut self, text: &str, response: Json, stats: &ResponseStats) {
         self.last_output = Instant::now();
-        let report_malformed = |why: &str| stats.misunderstood(format!("{text} ({why})"));
+        let report_malformed = |why: &str| stats.record_malformed(format!("{text} ({why})"));
         if let Some(id) = response["id"].as_u64() {
             if let Some(waiting) = self.waiting.remove(&id) {
                 stats.responses.fetch_add(1, Ordering::Relaxed);

@@ -1,3 +1,4 @@
+use crate::Software;
 use crate::System;
 use crate::described::{Described, Description, named_files};
 use crate::registry::Options;
@@ -14,7 +15,7 @@ const READ: &str = "operations: {read: {get: /}}";
 fn describe(dir: &Path, fields: &str) -> Described {
     let file = dir.join("store.yaml");
     fs::write(&file, format!("system: a\nport: 80\n{fields}")).unwrap();
-    Described::new(Description::open(&file).unwrap(), Options::default()).unwrap()
+    Described::new(Description::open(&file).unwrap(), Options::default(), false).unwrap()
 }
 
 fn script(path: &Path, text: &str) {
@@ -96,9 +97,9 @@ fn a_placeholder_is_refused_only_where_it_has_no_value() {
         Description::parse(&text, "a.yaml").map_err(|error| error.to_string())
     };
     let operations = "operations: {read: {get: '/{run}/{addr:81}/{all}/{key}'}}\n\
-                      own: {read: {get: '/{run}/{key}', value: json}}\n\
-                      upkeep: {repair: {command: [a, '{all}']}}";
-    let server = "transfer: {get: '/{target}/{rest}'}, texts: {join: {first: '', others: '{all}'}}";
+                      local-reads: {read: {get: '/{run}/{key}', value: json}}\n\
+                      maintenance: {repair: {command: [a, '{all}']}}";
+    let server = "transfer: {get: '/{target}/{rest}'}, first-or-others: {join: {first: '', others: '{all}'}}";
     parse(server, operations).unwrap();
     for name in ["node", "data", "rest", "own"] {
         let client = format!("client: {{program: [a, '{{{name}}}'], operations: [read]}}");
@@ -114,15 +115,15 @@ fn a_placeholder_is_refused_only_where_it_has_no_value() {
 #[test]
 fn the_status_fields_that_lag_lacks_are_named() {
     let dir = tempfile::tempdir().unwrap();
-    let status = "status: {get: /, tells: {first-index: json.first, applied: json.applied}}";
+    let status = "status: {get: /, reports: {first-index: json.first, applied: json.applied}}";
     let system = describe(
         dir.path(),
         &format!("server: {{start: [sh], {status}}}\n{READ}"),
     );
     let monitor = system.monitor().unwrap();
-    assert!(!monitor.tells_log_start());
+    assert!(!monitor.reports_log_start());
     assert_eq!(
         monitor.missing_log_fields(),
-        ["last-index", "images-received"]
+        ["last-index", "snapshots-installed"]
     );
 }

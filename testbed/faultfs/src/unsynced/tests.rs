@@ -18,7 +18,7 @@ fn each_sector_of_a_torn_file_is_old_or_new_and_only_reordering_leaves_gaps() {
                     &file,
                     Some(TornWrite {
                         seed,
-                        piece: sector,
+                        sector_bytes: sector,
                         reorders,
                     }),
                 )

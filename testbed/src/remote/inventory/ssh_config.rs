@@ -278,7 +278,7 @@ impl Resolver<'_> {
             ("%p", login.port.to_string()),
             ("%r", login.user.clone()),
             ("%u", self.home.user.clone()),
-            ("%d", self.home.folder.display().to_string()),
+            ("%d", self.home.directory.display().to_string()),
         ];
         let expand = |part: &str| {
             tokens.iter().fold(part.to_owned(), |part, (token, value)| {

@@ -167,7 +167,7 @@ async fn connect(host: &dyn Host) -> std::result::Result<(Stream, Duration), Str
         Ok(round_trip) => Ok((connection, round_trip)),
         Err(error) => Err(super::channel::prefer_stderr(
             error.to_string(),
-            &connection.said,
+            &connection.stderr,
         )),
     }
 }
@@ -244,7 +244,7 @@ impl Shared {
             lost,
             back,
             why,
-            asked_for: false,
+            is_requested: false,
         });
         breaks.len() - 1
     }

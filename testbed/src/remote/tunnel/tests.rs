@@ -33,7 +33,7 @@ impl Host for LocalHost {
         Ok(Stream {
             from: Box::new(from),
             to: Box::new(to),
-            said: Default::default(),
+            stderr: Default::default(),
         })
     }
 }

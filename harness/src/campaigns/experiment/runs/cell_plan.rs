@@ -8,7 +8,7 @@ use crate::spec::TestSpec;
 use results::experiment::{CellSetup, Experiment, Fault, Interval};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use systems::internal::{bucket_use, time_unit};
+use systems::time_unit;
 use systems::{System, Unit};
 use text::units;
 
@@ -82,11 +82,13 @@ impl CellPlanner<'_> {
             .backup_interval_s()
             .map(Interval::Seconds)
             .or(cell.interval);
-        if let Some(bucket) =
-            bucket_use(checked.system.as_ref()).filter(|bucket| bucket.restores_itself)
+        if let Some(bucket) = checked
+            .system
+            .bucket_use()
+            .filter(|bucket| bucket.restores_itself)
         {
             let time = |name: &String| {
-                Some(time_unit(name)? * checked.system.operator()?.setting(name)?.parse().ok()?)
+                Some(time_unit(name)? * checked.system.setting(name)?.parse().ok()?)
             };
             let varied = settings
                 .keys()
@@ -123,7 +125,6 @@ fn varied_interval(system: &dyn System, settings: &BTreeMap<String, String>) -> 
         .into_iter()
         .find(|setting| is_varied(setting.key))?;
     let value = system
-        .operator()?
         .setting(setting.key)
         .filter(|value| Some(value.as_str()) != setting.never)?;
     match setting.unit {

@@ -8,11 +8,11 @@ use checker::history::faults::{FaultRecord, Step};
 use results::explore::{FaultEffect, KnownFinding, Story, StoryFault, ViolationKind, kinds};
 use results::{Recorded, Results};
 use systems::System;
-use systems::internal::{PermittedAnomaly, TradeOff, trade_offs};
+use systems::{PermittedAnomaly, TradeOff};
 
 /// Returns the trade-offs of a store as known findings.
 pub(crate) fn entries(system: &dyn System) -> Vec<KnownFinding> {
-    let entries = trade_offs(system).into_iter().map(|trade_off| {
+    let entries = system.trade_offs().into_iter().map(|trade_off| {
         let mut known = KnownFinding::default();
         (known.name, known.title, known.issue) =
             (trade_off.name, trade_off.about, trade_off.source);

@@ -4,7 +4,6 @@ use super::{Draft, set_unless_given};
 use crate::spec::{Adaptable, TestSpec};
 use nemesis::Kind;
 use results::explore::Cause;
-use systems::internal::promises;
 
 pub(super) struct RoundKind {
     /// The index of its first round, and the number of rounds after which it repeats.
@@ -123,13 +122,13 @@ fn can_run_alone(draft: &Draft<'_>) -> bool {
         .without
         .iter()
         .any(|name| name == Cause::SINGLE_NODE);
-    promises(draft.system()).runs_alone && can_resize(draft) && !is_avoided
+    draft.system().promises().runs_alone && can_resize(draft) && !is_avoided
 }
 
 /// Returns whether the cluster can get another node, and whether its size then matters to a scenario.
 fn can_enlarge(draft: &Draft<'_>) -> bool {
     let system = draft.system();
-    let is_useful = promises(system).needs_majority
+    let is_useful = system.promises().needs_majority
         || system.admin().is_some_and(|admin| admin.changes_members());
     is_useful && can_resize(draft) && draft.request.explorer.wants_even_nodes()
 }

@@ -8,7 +8,7 @@ use crate::campaigns::explore::ALL_TRAFFIC;
 use crate::run::workload::{can_delete, check_served, defaults_for};
 use crate::spec::{Adaptable, TestSpec};
 use systems::System;
-use systems::internal::{PermittedAnomaly, TradeOff, promises, trade_offs};
+use systems::{PermittedAnomaly, TradeOff};
 
 const WATCH: &str = "watch";
 const CHURN: &str = "churn";
@@ -41,7 +41,7 @@ const WATCH_TRAFFIC: [WatchTraffic; 4] = [
         name: "watch-future",
         on: "future=1",
         off: "future=0",
-        is_supported: |system| promises(system).watches_future,
+        is_supported: |system| system.promises().watches_future,
     },
     WatchTraffic {
         name: "watch-removals",
@@ -53,7 +53,7 @@ const WATCH_TRAFFIC: [WatchTraffic; 4] = [
         name: "watch-progress",
         on: "progress=1",
         off: "progress=0",
-        is_supported: |system| promises(system).notifies_progress,
+        is_supported: |system| system.promises().notifies_progress,
     },
 ];
 
@@ -103,7 +103,7 @@ pub(in super::super) fn why_not_drawn(
     };
     if !spec.is_automatic(Adaptable::Workloads) {
         Some("the workloads were chosen")
-    } else if trade_offs(system).iter().any(would_report) {
+    } else if system.trade_offs().iter().any(would_report) {
         Some("they would report the store's `trade-offs` as findings")
     } else if !supports(system, "register:cas=0") && !supports(system, "ledger") {
         Some("they may need a stricter order than the store promises")
@@ -166,7 +166,7 @@ impl Draft<'_> {
         if !self.spec.traffic.is_empty() {
             return;
         }
-        for traffic in systems::internal::traffic(self.system()) {
+        for traffic in self.system().traffic_kinds() {
             let is_drawn = self.stream.coin() || self.request.index == 0;
             if is_drawn && !self.is_excluded(traffic.name) {
                 self.spec.traffic.push(traffic.name.to_owned());

@@ -203,7 +203,7 @@ impl Restarts {
             ("system".into(), system.name().into()),
             ("state".into(), spec.prefill.0.to_string()),
             (
-                "upkeep".into(),
+                "maintenance".into(),
                 (spec.maintenance == Some(true)).to_string(),
             ),
             ("environment".into(), self.environment().name().into()),
@@ -225,7 +225,7 @@ impl Restarts {
                 content::sha256(description.text.as_bytes()),
             ));
             for file in systems::described::named_files(description, &checked.settings()) {
-                let path = description.folder.join(&file);
+                let path = description.directory.join(&file);
                 facts.extend(hash(&path).map(|hash| (format!("file {}", path.display()), hash)));
             }
         }

@@ -29,7 +29,7 @@ impl Restarts {
         self.deploy(system).await?;
         system.ready(READY_TIMEOUT).await?;
         let deploy_s = start.elapsed().as_secs_f64();
-        if system.clients_are_programs() {
+        if system.properties().clients_are_programs {
             let first = Writes::filling(PILOT_KEYS * VALUE, checked.spec.deadline.0);
             let count = WRITES_TO_START * first.clients as u64;
             self.send(system, &Writes { count, ..first }, PILOT_TIME)

@@ -102,7 +102,7 @@ impl Machines<'_> {
 /// Runs a script in the directory of a node, and returns what it has printed.
 async fn output(node: &dyn Node, script: &str) -> Result<String> {
     let log = node.dir().join(".tuning/script.log");
-    node.make_folder(&node.dir().join(".tuning")).await?;
+    node.create_dir(&node.dir().join(".tuning")).await?;
     node.write(&log, b"").await?;
     let program = Program {
         path: "/bin/sh".into(),

@@ -205,16 +205,16 @@ class TracedCluster(Cluster):
         """Returns the placeholders of a request about this node."""
         names = {"target": target, **{f"target.{name}": self.names[target][name] for name in ("addr", "number")}}
         for step in listed(SERVER.get("status", [])):
-            if "id" in step.get("tells", {}):
+            if "id" in step.get("reports", {}):
                 with contextlib.suppress(*NO_ANSWER):
-                    names["target.id"] = self.request({**step, "value": step["tells"]["id"]}, target)
+                    names["target.id"] = self.request({**step, "value": step["reports"]["id"]}, target)
         return names
 
     def leader(self, among: list[str] = NODES) -> str | None:
         for node, step in itertools.product(among, listed(SERVER.get("status", []))):
             with contextlib.suppress(*NO_ANSWER):
-                if "leads" in step:
-                    self.request({**step, "ok": step["leads"]}, node)
+                if "is-leader" in step:
+                    self.request({**step, "ok": step["is-leader"]}, node)
                     return str(node)
         return None
 
@@ -373,7 +373,7 @@ class TracedCluster(Cluster):
 
     def compare(self, expected: dict[int, dict[str, tuple[float, float]]]) -> str | None:
         """Returns what time may still repair, and raises what it cannot."""
-        has_own_reads = "list" in STORE.get("own", STORE.get("client", {}).get("own", []))
+        has_own_reads = "list" in STORE.get("local-reads", STORE.get("client", {}).get("local-reads", []))
         for (key, numbers), node in itertools.product(reversed(expected.items()), NODES):
             try:
                 found = list(map(plain, self.client_at(node)({"f": "list", "key": key, "value": None, "own": has_own_reads}) or []))

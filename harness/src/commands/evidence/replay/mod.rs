@@ -67,9 +67,7 @@ fn description(case: &Case) -> Result<Value, String> {
     if store.has_bucket() {
         return Err("the script cannot serve a bucket".into());
     }
-    let description = store
-        .to_json_with_former_names()
-        .map_err(|error| error.to_string())?;
+    let description = store.to_json().map_err(|error| error.to_string())?;
     let has = |field: &&str| {
         description
             .get(field)
@@ -97,7 +95,7 @@ fn description(case: &Case) -> Result<Value, String> {
 fn recorded(case: &Case) -> Result<Value, String> {
     let spec = &case.stored.spec;
     let servers = case.description.iter().map(|store| &store.server);
-    let mut steps = servers.flat_map(|server| server.ready.0.iter().chain(&server.form));
+    let mut steps = servers.flat_map(|server| server.ready.0.iter().chain(&server.bootstrap));
     if steps.any(|step| !step.command.is_empty() || !step.client.is_empty()) {
         return Err(CANNOT_START.into());
     }

@@ -165,7 +165,7 @@ class Cluster:
             for name, text in SERVER.get("lists", {}).items():
                 chosen = [peer for peer in peers if text.get("of") != "others" or peer["peer"] != node]
                 names[name] = text.get("join", ",").join(fill(text["each"], {**names, **peer}) for peer in chosen)
-            for name, text in SERVER.get("texts", {}).items():
+            for name, text in SERVER.get("first-or-others", {}).items():
                 names[name] = fill(text["first" if number == 1 else "others"], names)
 
     def spawn(self, node, command, group=None, **streams):
@@ -202,7 +202,7 @@ class Cluster:
             for command in SERVER.get("prepare", []):
                 self.spawn(node, command).wait(120)
             self.start(node)
-        asks = [(ask, PLAN["nodes"][0]) for ask in listed(SERVER.get("form", []))]
+        asks = [(ask, PLAN["nodes"][0]) for ask in listed(SERVER.get("bootstrap", []))]
         asks += [(ask, node) for node in self.names for ask in listed(SERVER.get("ready", {}))]
         end = time.monotonic() + 120
         while asks:
@@ -221,7 +221,7 @@ class Cluster:
 
         def by_request(asked):
             ends = dict(zip(("from", "to"), listed(asked["value"])))
-            return send(STORE["own" if asked.get("own") else "operations"][asked["f"]], {**names, **asked, **ends})
+            return send(STORE["local-reads" if asked.get("own") else "operations"][asked["f"]], {**names, **asked, **ends})
 
         def by_program(asked):
             addresses = {name: f"{other['addr']}:{STORE['port']}" for name, other in self.names.items()}
@@ -333,7 +333,7 @@ def main():
     for name in PLAN["local_settings"]:
         if not os.path.exists(PLAN["settings"][name]):
             parser.error(f"{PLAN['settings'][name]} does not exist here; pass --set {name}=PATH")
-    if SERVER.get("user") == "ordinary" and os.geteuid() == 0:
+    if SERVER.get("user") == "unprivileged" and os.geteuid() == 0:
         parser.error("this store does not run as root")
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, lambda *_: sys.exit(2))

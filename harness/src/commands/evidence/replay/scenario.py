@@ -116,12 +116,12 @@ class ScenarioCluster(TracedCluster):
         values = []
         for node, step in itertools.product(self.responsive(nodes), listed(SERVER.get("status", []))):
             with contextlib.suppress(*NO_ANSWER, KeyError, TypeError):
-                condition = {"ok": step["leads"]} if only_leaders else {}
-                values.append(int(self.request({**step, **condition, "value": step["tells"][field]}, node)))
+                condition = {"ok": step["is-leader"]} if only_leaders else {}
+                values.append(int(self.request({**step, **condition, "value": step["reports"][field]}, node)))
         return values
 
     def await_leader(self, among: list[str]) -> str:
-        if not any("leads" in step for step in listed(SERVER.get("status", []))):
+        if not any("is-leader" in step for step in listed(SERVER.get("status", []))):
             return among[0]
         leader = self.until(lambda: self.leader(self.responsive(among)), f"leader among {', '.join(among)}")
         for term in self.reported("term", [leader], only_leaders=True):
@@ -226,11 +226,11 @@ class ScenarioCluster(TracedCluster):
 
     def step_task(self, step: Fields) -> None:
         """Starts a task. Its precondition is not checked, and the script gives it a fixed time to settle."""
-        name = step.get("name") or random.choice(list(STORE.get("upkeep", {"transfer": None})))
-        task = STORE.get("upkeep", {}).get(name, {"target": "follower"})
+        name = step.get("name") or random.choice(list(STORE.get("maintenance", {"transfer": None})))
+        task = STORE.get("maintenance", {}).get(name, {"target": "follower"})
         role = {"leader": "leader", "follower": "followers"}.get(task.get("target"), "all")
         target = random.choice(self.resolve(step.get("target", role)))
-        if name not in STORE.get("upkeep", {}):
+        if name not in STORE.get("maintenance", {}):
             self.transfer(self.resolve("leader"), [target])
             return
         names = {**self.target_names(target), **step.get("arguments", {})}

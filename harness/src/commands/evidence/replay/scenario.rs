@@ -36,7 +36,7 @@ pub(super) fn plan(case: &Case, spec: &TestSpec, description: &Value) -> Result<
     // Not every store promises these two.
     plan["checks_reads"] = (invalid.contains(READ_CHECK) || invalid.contains("ledger")).into();
     plan["checks_terms"] = invalid.contains(STATUS_CHECK).into();
-    plan["retained_entries"] = json!(description["server"]["keeps-entries"].as_u64());
+    plan["retained_entries"] = json!(description["server"]["retained-entries"].as_u64());
     Ok(plan)
 }
 

@@ -72,7 +72,7 @@ pub(super) fn load(
     }
     let start_time = case
         .description
-        .and_then(|store| store.server.answers_within);
+        .and_then(|store| store.server.startup_timeout);
     let background =
         (spec.background.as_ref()).filter(|background| background.rate > 0 && has("write"));
     Ok(json!({

@@ -7,7 +7,7 @@ use crate::run::replicas::{IdleComparison, Written};
 use itertools::Itertools;
 use nemesis::{Capabilities, Context, Kind, ScheduledFault, Target, View};
 use std::time::{Duration, Instant};
-use systems::internal::Call;
+use systems::Call;
 use systems::{Backups, ServerStatus, Snapshots};
 use testbed::NodeId;
 
@@ -56,36 +56,36 @@ impl Trial {
     /// Tries each procedure that the description has. One that fails may have damaged the cluster, so it is the last.
     pub(super) async fn try_procedures(&mut self) -> Result<()> {
         let (system, context) = (self.system.clone(), self.context.clone());
-        for task in system.maintenance() {
-            let perform = async |_| Ok(system.perform_upkeep(task).await?);
+        for task in system.task_names() {
+            let perform = async |_| Ok(system.run_task(task).await?);
             self.try_procedure(&format!("maintenance task `{task}`"), perform)
                 .await;
         }
-        if let Some(operator) = system.operator() {
-            for traffic in operator.traffic() {
+        if let Some(sender) = system.traffic() {
+            for traffic in sender.kinds() {
                 let send = async |view: View| {
                     let call = Call {
                         name: traffic.name.to_owned(),
                         target: view.leader().or(view.nodes().first()).cloned(),
                         arguments: traffic.draw(|_| 0),
                     };
-                    Ok(operator.send_traffic(&call).await?)
+                    Ok(sender.send_traffic(&call).await?)
                 };
                 self.try_procedure(&format!("traffic `{}`", traffic.name), send)
                     .await;
             }
-            if operator.has_digest() {
-                let mut empty = Vec::new();
-                self.try_procedure("digest", async |_| {
-                    compare_digests(&context).await.map(|parts| empty = parts)
-                })
-                .await;
-                for part in empty {
-                    let warning = format!(
-                        "warning: the part `{part}` of the digest is null on every server, so it compared nothing. Check its `value`"
-                    );
-                    self.report.step("digest", &warning);
-                }
+        }
+        if system.digests().is_some() {
+            let mut empty = Vec::new();
+            self.try_procedure("digest", async |_| {
+                compare_digests(&context).await.map(|parts| empty = parts)
+            })
+            .await;
+            for part in empty {
+                let warning = format!(
+                    "warning: the part `{part}` of the digest is null on every server, so it compared nothing. Check its `value`"
+                );
+                self.report.step("digest", &warning);
             }
         }
         // A compaction may have removed the events.
@@ -122,8 +122,8 @@ impl Trial {
     }
 
     pub(super) async fn try_second_writer(&mut self) -> Result<()> {
-        let bucket = systems::internal::bucket_use(self.system.as_ref());
-        if bucket.is_none_or(|bucket| bucket.writers == systems::internal::Writers::One) {
+        let bucket = self.system.bucket_use();
+        if bucket.is_none_or(|bucket| bucket.writers == systems::Writers::One) {
             return Ok(());
         }
         let context = self.context.clone();

@@ -110,11 +110,11 @@ impl Monitor<'_> {
         let mut gaps = self
             .ctx
             .env
-            .gaps()
+            .outages()
             .into_iter()
             .chain(self.ctx.env.tunnel_breaks());
         if crash_loop.is_none()
-            && let Some(gap) = gaps.find(|gap| !gap.asked_for)
+            && let Some(gap) = gaps.find(|gap| !gap.is_requested)
         {
             return Some(format!("the controller had no connection to {}", gap.node));
         }

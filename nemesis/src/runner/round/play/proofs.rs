@@ -190,7 +190,7 @@ impl Play<'_, '_, '_> {
         let (old_status, new_status) = tokio::join!(self.status(&old), self.status(&new));
         // A store whose log is only estimated may give its commit index as the end of it, as etcd does.
         let monitor = self.round.run.ctx.system.monitor();
-        let is_estimated = monitor.is_some_and(|monitor| monitor.entries_kept().is_some());
+        let is_estimated = monitor.is_some_and(|monitor| monitor.retained_entries().is_some());
         let indexes = |status: Option<ServerStatus>| {
             let status = status.filter(|_| !is_estimated)?;
             status.commit.or(status.applied).zip(status.last_index)

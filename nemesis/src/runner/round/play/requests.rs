@@ -92,7 +92,7 @@ impl Play<'_, '_, '_> {
         self.needs_scenario();
         let (node, ctx) = (self.server(&step.to).await?, self.round.run.ctx);
         let mut writes = step.writes;
-        if ctx.system.clients_are_programs() {
+        if ctx.system.properties().clients_are_programs {
             writes = writes.min(MAX_FILL_THROUGH_PROGRAMS);
         }
         for number in 0..writes {

@@ -122,9 +122,8 @@ impl Play<'_, '_, '_> {
     /// Draws another value for one setting.
     fn draw_settings(&self) -> BTreeMap<String, String> {
         let (round, mut changes) = (self.round, Vec::new());
-        let operator = round.run.ctx.system.operator();
         for (name, values) in &round.conditions.changeable {
-            let current = operator.and_then(|operator| operator.setting(name));
+            let current = round.run.ctx.system.setting(name);
             let default = round
                 .run
                 .ctx
@@ -169,7 +168,7 @@ impl Play<'_, '_, '_> {
                     .get_or_insert(error.to_string());
             }
         };
-        let current = |name: &String| Some((name.clone(), ctx.system.operator()?.setting(name)?));
+        let current = |name: &String| Some((name.clone(), ctx.system.setting(name)?));
         set(&round.replaced_settings.lock());
         *round.replaced_settings.lock() = settings.keys().filter_map(current).collect();
         set(settings);

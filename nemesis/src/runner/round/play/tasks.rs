@@ -13,7 +13,7 @@ use crate::scenario::step::{self, ALL, FOLLOWERS, Inject, LEADER, Names, Pair, V
 use crate::{FaultTarget, Kind, ScheduledFault, Target};
 use itertools::Itertools;
 use std::sync::atomic::Ordering;
-use systems::internal::{Call, Task, TaskEffect, TaskTarget};
+use systems::{Call, Task, TaskEffect, TaskTarget};
 use testbed::NodeId;
 use tokio::sync::{oneshot, watch};
 

@@ -183,7 +183,8 @@ impl Play<'_, '_, '_> {
         let is_costly = FillerAmount::beyond_retained_log(system).is_some()
             || pace.last_absence >= 2 * SNAPSHOT_TIME;
         // Only a store that reports a leader, and that a majority can restart, is sure to come back.
-        let is_safe = self.evidence.reports_roles && system.restart() == Restart::Majority;
+        let is_safe =
+            self.evidence.reports_roles && system.properties().restart == Restart::Majority;
         // Without the counter, there is no telling whether it works.
         let mut statuses = self.evidence.before.responses();
         let counts_snapshots = statuses.any(|(_, status)| status.snapshots_installed.is_some());
@@ -219,7 +220,7 @@ impl Play<'_, '_, '_> {
         let retained_entries = ctx
             .system
             .monitor()
-            .and_then(|monitor| monitor.entries_kept());
+            .and_then(|monitor| monitor.retained_entries());
         // The receiver of a held request would close its connection before a long log has been filled.
         if retained_entries.is_some() && self.evidence.has_held_requests() {
             return self.sleep(blind).await;

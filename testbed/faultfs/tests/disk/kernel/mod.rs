@@ -87,7 +87,7 @@ fn simulate(sequence: &[Operation], seed: u64) -> (Snapshot, usize) {
     } else {
         let tear = TornWrite {
             seed: Pcg64::seed_from_u64(seed).random(),
-            piece: BLOCK,
+            sector_bytes: BLOCK,
             reorders: true,
         };
         disk.tear(tear).unwrap();
