@@ -4,12 +4,16 @@ use crate::disk::{UNKNOWN, VALID};
 use crate::earlier::assert_preserved;
 use crate::fixtures::{self, Project, of_054ccd3d};
 use crate::runs::cluster_permit;
+use crate::tools::has;
 use results::experiment::{Experiment, Fault, Method};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 
 const USAGE: i32 = 254;
 const STRATA_SOURCES: &str = "89734f01a04b034e9d41e99b4e2cd828a65314abbe1eeeaa4e97b6089f3db1a0";
+/// The interrupted experiments are from a build with other features.
+const INTERRUPTED_STRATA_SOURCES: &str =
+    "19d7746429f35999ae7b2b163f31fd0d5a30007d3bb141097aee0233b19df4ef";
 
 fn project() -> Project {
     Project::new(fixtures::copy_054ccd3d_to)
@@ -113,6 +117,64 @@ fn an_unfinished_sweep_resumes_with_the_strata_that_started_it_and_keeps_its_tar
         project.json(&format!("{sweep}/experiment.json"))["format"],
         1
     );
+}
+
+/// Resumes an experiment that SIGTERM has interrupted. Asserts that it keeps its trials and targets, and completes its plan.
+fn assert_resumes(project: Project, command: &[&str], directory: &str, rto_s: Option<f64>) {
+    let _permit = cluster_permit();
+    let before = experiment(&project, directory);
+    let is_complete = |experiment: &Experiment| {
+        let mut required = experiment.cells.iter().filter(|cell| cell.priority == 0);
+        required.all(|cell| experiment.sample_count(cell) >= cell.wanted)
+    };
+    assert!(!is_complete(&before));
+
+    write_strata(&project, INTERRUPTED_STRATA_SOURCES);
+    let (_, stdout, stderr) = project
+        .0
+        .run(&[command, &[directory, "--resume", "-q"]].concat());
+    let resumed = experiment(&project, directory);
+    assert!(is_complete(&resumed), "{stdout}{stderr}");
+    assert!(resumed.trials.starts_with(&before.trials));
+    assert_eq!(resumed.targets.rto_s, rto_s);
+}
+
+#[test]
+fn an_interrupted_sweep_resumes() {
+    assert_resumes(
+        project(),
+        &["sweep", "--binary", "./strata"],
+        of_054ccd3d::INTERRUPTED_SWEEP,
+        Some(30.0),
+    );
+}
+
+#[test]
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_an_interrupted_tuning_resumes() {
+    assert_resumes(
+        project(),
+        &["tune", "--binary", "./strata"],
+        of_054ccd3d::INTERRUPTED_TUNING,
+        Some(20.0),
+    );
+}
+
+#[test]
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_an_interrupted_comparison_resumes() {
+    if !has(&["python3"]) {
+        return;
+    }
+    let (project, directory) = (project(), of_054ccd3d::INTERRUPTED_COMPARISON);
+    // The server of this store is `sleep`, whose hash differs between machines.
+    let header = format!("{directory}/experiment.json");
+    let mut stored = project.json(&header);
+    for variant in stored["variants"].as_array_mut().unwrap() {
+        variant["side"]["program"].take();
+    }
+    project.0.write(&header, &stored.to_string());
+    assert_resumes(project, &["compare"], directory, None);
 }
 
 #[test]
