@@ -53,7 +53,6 @@ mod recorder;
 mod registry;
 mod special;
 pub mod store;
-
 mod verdict;
 mod violation;
 
@@ -66,7 +65,6 @@ pub use history::{
 };
 pub use recorder::{CheckResult, Client, Pending, Recorder, Specification};
 pub use registry::{MODELS, UnknownModel, checkers_for, property_of};
-
 pub use verdict::{
     Attachment, Budget, Checker, Counts, Crash, Culprit, FailedRecovery, LogMatch, LostAppend,
     OnlineChecker, Outage, UnknownReason, Validity, Verdict, Witness,

@@ -30,7 +30,6 @@ pub use records::recorded::{
 };
 pub use records::run_dir::{Error, RunDir};
 pub use records::run_interval::RunInterval;
-
 pub use records::{backups, conclusion, diagnosis, dir_lock, lines, run_dir};
 pub use report::{explanation, junit, plots, table, web};
 
@@ -83,7 +82,7 @@ mod tests {
             let used = text
                 .split("crate::")
                 .skip(1)
-                .filter_map(|rest| rest.split(':').next());
+                .filter_map(|rest| rest.split([':', ';']).next());
             let other = used.filter(|module| !known.contains(module));
             found.extend(other.map(|module| format!("{}: {module}", path.display())));
         }

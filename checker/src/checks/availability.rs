@@ -11,7 +11,6 @@ use crate::fault_windows::FaultWindow;
 use crate::findings::ms;
 use crate::verdict::Verdict;
 use crate::violation::{Anomaly, Violation};
-
 use std::time::Duration;
 
 /// A request from a client or a probe. Times are in nanoseconds since the start of the run.

@@ -10,7 +10,6 @@ use crate::findings::completions;
 use crate::history::{Operation, jsonl};
 use crate::verdict::{Budget, Checker, Verdict};
 use crate::{History, Key, Validity};
-
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::time::{Duration, Instant};
 

@@ -41,7 +41,6 @@ pub use explanation::{
 use crate::history::elements;
 use crate::verdict::{Budget, Checker, Verdict};
 use crate::{History, Validity};
-
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;

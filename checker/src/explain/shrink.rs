@@ -45,8 +45,6 @@ pub struct Shrunk {
     pub minimal: bool,
     /// The reason why shrinking stopped before it proved minimality.
     pub stopped: Option<String>,
-    /// Number of candidate histories that were checked.
-    pub checked: u64,
 }
 
 /// Shrinks an invalid history. Returns `None` if `check` does not find it invalid within `time`.
@@ -176,7 +174,6 @@ impl<'h> CoreSearch<'_, 'h> {
             core,
             minimal: stopped.is_none(),
             stopped,
-            checked: check.checked,
         })
     }
 

@@ -13,7 +13,6 @@ const TIMEOUT_THRESHOLD: Duration = Duration::from_millis(500);
 pub(super) struct Oracle<'j> {
     check: &'j dyn Fn(&History) -> Validity,
     deadline: Instant,
-    pub checked: u64,
     /// Number of histories whose check timed out.
     pub given_up: u64,
 }
@@ -23,7 +22,6 @@ impl<'j> Oracle<'j> {
         Self {
             check,
             deadline,
-            checked: 0,
             given_up: 0,
         }
     }
@@ -38,7 +36,7 @@ impl<'j> Oracle<'j> {
         if self.is_past_deadline() || !history.events.iter().any(succeeded) {
             return false;
         }
-        self.checked += 1;
+
         let started = Instant::now();
         let validity = (self.check)(history);
         if validity == Validity::Unknown && started.elapsed() > TIMEOUT_THRESHOLD {

@@ -70,7 +70,6 @@ pub(crate) fn restore(verdict: &mut Verdict) {
 fn restore_json(json: &mut Json) {
     match json {
         Json::String(text) => restore_text(text),
-
         _ => {
             if let Some(id) = json.as_i64().filter(|id| is_interned(*id)) {
                 *json = serde_json::json!(value(id));

@@ -5,7 +5,6 @@
 
 use super::faults::{FaultRecord, Step};
 use super::observed::Sample;
-
 use std::ops::Range;
 
 /// Maximum age, in nanoseconds, of the archive lag that a server reports in a status sample.

@@ -143,7 +143,6 @@ fn check_and_measure(
         method: stored.method,
     };
     recorded.run.deadline_s = stored.spec.deadline.0.as_secs_f64();
-
     if recorded.marks.end == 0 {
         // The last requests never reached the history, so it would seem to fall short of its rate.
         recorded.rate = None;

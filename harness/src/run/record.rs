@@ -8,9 +8,7 @@ use crate::exit::Result;
 use crate::secrets::Redaction;
 use crate::spec::TestSpec;
 use crate::spec::stored::{BOOTS, SOURCES, SavedSpec};
-
 use nemesis::{FaultPlan, Kind};
-
 use results::{Deviation, Marks, Method, Run, RunDir};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

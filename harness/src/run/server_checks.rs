@@ -20,7 +20,6 @@ use checker::fault_windows::FaultWindow;
 use checker::history::faults::{FaultRecord, Step};
 use checker::log_patterns::LogPatterns;
 use checker::{History, UnknownReason, Validity, Verdict};
-
 use results::observe::Probe;
 use results::{Run, RunDir};
 use std::cell::LazyCell;

@@ -265,7 +265,6 @@ impl Evidence<'_> {
     /// Returns when a line that `log-patterns` has found was logged.
     pub fn time_of(&self, found: &LogMatch) -> Option<u64> {
         let (file, mut time) = (self.directory.path().join(&found.file), None);
-
         let visit =
             |line: &LogLine| time = time.or(line.time.filter(|_| line.number == found.line));
         self.logs.read(&found.node, &file, visit).ok()?;

@@ -11,7 +11,9 @@
 //! several of their figures had definitions that were wrong. [`Definitions`] keeps such figures of runs and suites apart.
 //! [`run()`] recovers the facts that runs up to 0.3.0 stored as sentences. [`spec`] renames the fields of their specs.
 
+mod blame;
 mod definitions;
+mod finding;
 mod repeat;
 mod run;
 mod spec;
@@ -19,7 +21,9 @@ mod sweep;
 mod tuning;
 mod unnumbered;
 
+pub(crate) use blame::cause_of_failure;
 pub use definitions::Definitions;
+pub(crate) use finding::kind_and_error;
 pub use run::run;
 pub use spec::RENAMED_SPEC_FIELDS;
 pub(crate) use spec::spec_with_current_names;

@@ -63,10 +63,15 @@ mod tests {
             assert_eq!(stored.unplanned_faults, ["pause", "lag"]);
             assert_eq!(stored.unavailable_faults, ["lag"]);
             assert_eq!(stored.not_exercised, ["Fault lag: no log."]);
-            assert_eq!(stored.deviations[1].value, "60 1");
+            let deviations = stored.deviations.iter();
+            let deviations =
+                Vec::from_iter(deviations.map(|each| [&*each.key, &each.value, &each.stock]));
             assert_eq!(
-                Deviation::describe_all(&stored.deviations).unwrap(),
-                replaced
+                deviations,
+                [
+                    ["retention", "trailing=100", "trailing=500"],
+                    ["save", "60 1", ""]
+                ]
             );
         }
     }

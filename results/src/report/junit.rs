@@ -7,7 +7,6 @@
 //! is an error.
 
 use crate::analysis::measure::Results;
-
 use itertools::Itertools;
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite, XmlString};
 use std::time::Duration;

@@ -205,7 +205,6 @@ fn run() -> Run {
         missing_logs: Vec::new(),
         misunderstood: Vec::new(),
         remarks: Vec::new(),
-
         not_exercised: vec![
             "Clocks: no fault moved a node's clock.".into(),
             "Disks: no write was torn, delayed or refused.".into(),

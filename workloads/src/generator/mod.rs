@@ -24,20 +24,17 @@ mod per_key;
 mod phases;
 mod rate;
 mod retries;
-
 mod until_ok;
 
 pub(crate) use any::Any;
+pub(crate) use endless::Endless;
 pub use every_server::EveryServer;
 pub use limit::{Limit, TimeLimit};
 pub(crate) use mix::Mix;
 pub(crate) use per_key::PerKey;
 pub(crate) use phases::Phases;
-
-pub(crate) use endless::Endless;
 pub use rate::Stagger;
 pub(crate) use retries::Retries;
-
 pub(crate) use until_ok::UntilOk;
 
 use crate::{Context, Generator, Next};

@@ -18,7 +18,6 @@ use crate::linearizability::{Linearizable, objects};
 use crate::model::Model;
 use crate::verdict::{Budget, Checker, Validity, Verdict};
 use crate::{History, Op, Ret, UnknownReason};
-
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::time::Instant;

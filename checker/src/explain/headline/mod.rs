@@ -18,7 +18,6 @@ use super::{faults, wording};
 use crate::history::{Operation, elements};
 use crate::violation::{Anomaly, Violation};
 use crate::{Checker, History, Validity, Verdict};
-
 use shakedown_text::shown::capitalize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;

@@ -117,7 +117,6 @@ fn entries(path: &Path, recoveries: bool, origin: &Origin) -> Result<Vec<Entry>>
     let whole = entry(path, false, &Origin::Own)?;
     let directory = RunDir::open(path).map_err(Failure::usage)?;
     let recorded = recorded(&directory, &whole.results)?;
-
     let cell_entry = |measured: &CellInterval| {
         let (part, mut results) = measure_interval(&measured.interval, &recorded, &whole.results);
         results.run.name = measured.cell.fault.to_string();

@@ -11,7 +11,6 @@ use nemesis::explore::Episode;
 use nemesis::scenario::Scenario;
 use results::Results;
 use results::explore::{Cause, Finding, NeededInjection, Observation, Responder, kinds};
-
 use std::collections::BTreeMap;
 
 /// Most bugs show as one of these.

@@ -7,13 +7,11 @@ use crate::run::recovery::{self, events::EventKind};
 use crate::run::server_checks::{AVAILABILITY, CRASHES, LOG_PATTERNS};
 use crate::run::server_logs::mask_numbers;
 use crate::run::suspect::Evidence;
-
 use checker::fault_windows::FaultWindow;
 use checker::history::Phase;
 use checker::{History, UnknownReason, Validity, Verdict};
 use itertools::Itertools;
 use nemesis::Kind;
-
 use std::collections::{BTreeMap, HashSet};
 
 const MANUAL: &str = "docs/faults.md";

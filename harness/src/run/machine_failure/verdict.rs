@@ -7,12 +7,10 @@ use crate::run::disk_stops::can_be_deliberate;
 use crate::run::server_checks::{AVAILABILITY, CRASHES, LOG_PATTERNS};
 use crate::run::suspect::Evidence;
 use crate::run::{durability, recovery, tunnel};
-
 use checker::{History, LogMatch, UnknownReason, Validity, Verdict};
 use results::diagnosis::Suspect;
 use results::observe::Probe;
 use results::{MachineFailure, Results};
-
 use std::collections::BTreeMap;
 
 /// One failure within an invalid verdict.

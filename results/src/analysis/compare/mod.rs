@@ -15,7 +15,6 @@ mod row;
 
 pub use conclusion::Request;
 pub use context::Context;
-
 pub use row::{Change, Row, Summary, Verdict};
 
 use crate::analysis::measure::Results;

@@ -215,7 +215,7 @@ impl Cause {
     /// Adds what `messages` stands for.
     fn read_messages(&mut self) {
         for message in &self.messages {
-            let (kind, error) = kinds::from_message(message);
+            let (kind, error) = crate::migrate::kind_and_error(message);
             if !self.kinds.contains(&kind) {
                 self.kinds.push(kind);
             }

@@ -117,43 +117,6 @@ pub fn from_check(check: &str) -> String {
     }
 }
 
-/// Returns the kind and the error of an item of `messages`. 0.1.6 wrote the beginning of a headline there, or the name of a check.
-pub fn from_message(message: &str) -> (String, Option<String>) {
-    if let Some((name, error)) = message.split_once(": ") {
-        let kind = if name == CRASH_LOOP {
-            CRASH_LOOP
-        } else {
-            CRASH
-        };
-        return (
-            kind.into(),
-            Some(mask(error)).filter(|error| is_distinctive(error)),
-        );
-    }
-    if exists(message) {
-        return (message.into(), None);
-    }
-    let lowercase = message.to_lowercase();
-    let phrases = Anomaly::NAMED
-        .iter()
-        .map(|anomaly| (anomaly.name(), anomaly.to_string()));
-    let named = phrases.filter(|(_, phrase)| lowercase.starts_with(phrase));
-    let kind = match (
-        lowercase.as_str(),
-        named.max_by_key(|(_, phrase)| phrase.len()),
-    ) {
-        ("server crash", _) => CRASH.into(),
-        (
-            "availability" | "backups" | "crashes" | "digest" | "durability" | "integrity"
-            | "linearizable" | "replicas",
-            _,
-        ) => from_check(&lowercase),
-        (_, Some((name, _))) => name,
-        _ => lowercase.replace(' ', "-"),
-    };
-    (kind, None)
-}
-
 pub fn is_crash(kind: &str) -> bool {
     [CRASH, CRASH_LOOP].contains(&kind)
 }
@@ -330,7 +293,7 @@ mod tests {
             ("panic: Traceback (most recent call last):", CRASH, None),
         ] {
             assert_eq!(
-                from_message(message),
+                crate::migrate::kind_and_error(message),
                 (kind.to_owned(), error.map(String::from))
             );
             assert!(exists(kind), "{kind}");

@@ -50,7 +50,6 @@ use crate::records::conclusion::Conclusion;
 use crate::records::machine_failure::MachineFailure;
 use crate::records::recorded::{Marks, Method, Recorded, Run};
 use crate::records::run_interval::RunInterval;
-
 use checker::{Phase, Validity, Verdict};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

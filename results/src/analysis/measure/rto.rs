@@ -10,7 +10,6 @@ use super::steady::{Load, Rate, Steady};
 use super::writes::{Downtime, Writes};
 use super::{ms, ms_between, rejoin};
 use crate::records::recorded::Recorded;
-
 use checker::history::observed::Connection;
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};

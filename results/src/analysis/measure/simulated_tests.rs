@@ -7,7 +7,6 @@ use crate::records::experiment::Fault;
 use crate::records::measurement::Measurement;
 use crate::records::reading::Reading;
 use crate::records::recorded::{CatchUpProbe, Recorded};
-
 use checker::history::observed::{Connection, Probe};
 use checker::{Event, Key, Op, Phase, ProcessId, Ret};
 use serde_json::json;

@@ -8,7 +8,6 @@ use super::faults::FaultLifecycle;
 use super::latency::completions;
 use super::restoration::Restoration;
 use crate::records::recorded::{Method, Recorded};
-
 use checker::Phase;
 use checker::history::observed::Probe;
 use itertools::Itertools;

@@ -2,7 +2,6 @@
 //! has a time.
 
 use crate::amounts::count;
-
 use crate::analysis::measure::{deciding_check, ms};
 use crate::records::diagnosis::Suspect;
 use crate::records::recorded::Recorded;

@@ -1,9 +1,7 @@
 //! Attributes the failure of a run to the store, the test or the machine.
 //!
-//! The suite runner determines the cause from the run's checks and gates, and records the result. The wording of a reason
-//! matters only for old records, which have nothing else.
+//! The suite runner determines the cause from the run's checks and gates, and records the result.
 
-use super::failures::NOT_FOUND;
 use super::summary::{Outcome, outcome_of};
 use crate::analysis::measure::{Results, deciding_check};
 use crate::records::suite::{Blame, Run, RunOutcome};
@@ -21,19 +19,6 @@ const OS_ERRORS: [&str; 6] = [
     "cannot allocate memory",
     "address already in use",
     "read-only file system",
-];
-
-/// Phrases in the reasons of old records. The first one that occurs decides.
-const OLD_PHRASES: [(&str, Blame); 9] = [
-    ("helper", Blame::Machine),
-    ("with its machine", Blame::Machine),
-    ("logs could not be downloaded", Blame::Machine),
-    ("from their machines", Blame::Machine),
-    ("the run was cut short", Blame::Machine),
-    ("nobody asked", Blame::Test),
-    ("availability: ", Blame::Store),
-    ("every-fault-healed: ", Blame::Store),
-    ("ever succeeded", Blame::Store),
 ];
 
 impl Blame {
@@ -84,7 +69,8 @@ impl Blame {
 impl Run {
     /// Returns the recorded blame, or infers it from the record. Returns `None` if the run passed.
     pub fn blamed(&self) -> Option<Blame> {
-        self.blame.or_else(|| self.blame_or(Blame::Machine))
+        self.blame
+            .or_else(|| self.blame_given(crate::migrate::cause_of_failure(self)))
     }
 
     /// Returns the blame, or `None` if the run passed. `cause` is the known cause of a run that was inconclusive or could not
@@ -107,26 +93,13 @@ impl Run {
             RunOutcome::Valid | RunOutcome::Unknown => Blame::Test,
         })
     }
-
-    /// Infers the blame from the reason, for records written before the blame was stored. `fallback` applies if the run could
-    /// not be executed and its reason does not indicate a cause.
-    pub fn blame_or(&self, fallback: Blame) -> Option<Blame> {
-        let reason = self.reason.to_lowercase();
-        let mut phrases = OLD_PHRASES.into_iter();
-        let phrase = phrases.find(|(phrase, _)| reason.contains(phrase));
-        let cause = Blame::for_os_error(&reason).or(phrase.map(|(_, blame)| blame));
-        self.blame_given(match self.ended {
-            RunOutcome::Invalid => reason.ends_with(NOT_FOUND).then_some(Blame::Test),
-            RunOutcome::Broken => cause.or(Some(fallback)),
-            RunOutcome::Valid | RunOutcome::Unknown => cause,
-        })
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::analysis::measure::measure;
+    use crate::analysis::suite::failures::NOT_FOUND;
     use crate::records::recorded::Recorded;
     use crate::records::suite::ThresholdResult;
     use checker::UnknownReason;
@@ -165,7 +138,7 @@ mod tests {
                 None,
                 Some(Machine),
             ),
-            (Broken, "no leader", "", None, Some(Store)),
+            (Broken, "no leader", "", None, Some(Machine)),
             (Valid, "", "", Some(Some(1.0)), Some(Store)),
             (Valid, "", full, Some(Some(1.0)), Some(Machine)),
             (Valid, "", "", Some(None), Some(Test)),
@@ -185,7 +158,7 @@ mod tests {
                 gates: Vec::from_iter(found.map(missed)),
                 ..Run::default()
             };
-            assert_eq!(run.blame_or(Store), blame, "{run:?}");
+            assert_eq!(run.blamed(), blame, "{run:?}");
         }
     }
 

@@ -29,7 +29,6 @@ use crate::verdict::{Budget, Checker, Verdict};
 use crate::violation::Anomaly;
 use crate::{History, Op, Ret, UnknownReason, Value};
 use graph::{Edge, Graph};
-
 use std::collections::HashMap;
 use std::fmt;
 use std::str::FromStr;
