@@ -1,7 +1,10 @@
 //! Resolves the workload names of a spec to generators and checkers.
 
 use crate::exit::{Failure, Result};
-use checker::{Checker, History, Key, store::BLOCK};
+use checker::{Checker, History, Key, Op, store::BLOCK};
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use systems::System;
 use workloads::{Workload, keys::LEDGER};
 
@@ -14,8 +17,7 @@ pub fn by_names(names: &[String]) -> Result<Box<dyn Workload>> {
 /// Rejects a workload that needs an operation which the system does not support. The error names both.
 pub fn check_served(names: &[String], system: &dyn System) -> Result<()> {
     for name in names {
-        let workload = by_names(std::slice::from_ref(name))?;
-        let ops = workloads::simulate::operations(workload.as_ref());
+        let ops = sample_operations(name)?;
         if let Some(op) = ops.iter().find(|op| !system.supports(op)) {
             return Err(Failure::usage(format!(
                 "workloads: {name}: system {} does not support the `{}` operations of this workload; remove it, or choose another system",
@@ -25,6 +27,20 @@ pub fn check_served(names: &[String], system: &dyn System) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Returns operations of each kind that a workload sends. Finding them takes a simulation, and a sweep validates thousands of specs.
+fn sample_operations(name: &str) -> Result<Arc<[Op]>> {
+    static KNOWN: Mutex<BTreeMap<String, Arc<[Op]>>> = Mutex::new(BTreeMap::new());
+    let mut known = KNOWN.lock();
+    if !known.contains_key(name) {
+        let workload = by_names(&[name.to_owned()])?;
+        known.insert(
+            name.to_owned(),
+            workloads::simulate::operations(workload.as_ref()).into(),
+        );
+    }
+    Ok(known[name].clone())
 }
 
 /// Returns the default workloads that a system supports, using variants that avoid unsupported operations. If it

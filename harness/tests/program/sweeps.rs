@@ -96,7 +96,7 @@ fn a_thousand_combinations_are_planned_within_seconds() {
     let start = Instant::now();
     let (code, plan, stderr) = sandbox.run(&["sweep", "large.yaml", "--plan"]);
     assert!(code == 0 && plan.contains("3,000 cells"), "{stderr}");
-    // A release build takes about a second. Grouping the tasks anew for each run takes hours.
+    // This takes seconds, even without optimization. Grouping the tasks anew for each run takes hours.
     assert!(start.elapsed() < Duration::from_secs(60));
 }
 

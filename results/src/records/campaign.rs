@@ -90,6 +90,16 @@ impl<H: Header> Campaign<H> {
         self.write_header(header)
     }
 
+    /// Refuses a directory whose format is newer than this release, for a caller that does not read the header.
+    pub(crate) fn check_format(&self) -> Result<()> {
+        let path = header(&self.path, H::NAME);
+        format::check(
+            &std::fs::read_to_string(&path).unwrap_or_default(),
+            &path,
+            H::FORMAT,
+        )
+    }
+
     pub fn header(&self) -> Result<H> {
         format::read(&header(&self.path, H::NAME), H::FORMAT)
     }

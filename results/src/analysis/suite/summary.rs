@@ -502,6 +502,7 @@ impl SuiteRunDir {
 
     /// Reads `results.json`, or returns `None` if it does not exist yet.
     pub fn read_results(&self) -> Result<Option<Summary>> {
+        self.check_format()?;
         let path = self.results();
         if path.exists() {
             read_document(&path).map(Some)
