@@ -27,9 +27,6 @@ pub struct LogFiles {
 /// data directories of an earlier one.
 #[async_trait]
 pub trait Tunable: Send + Sync {
-    /// Returns the value that the store uses for a setting when it is not configured. shakedown's default may differ.
-    fn store_default(&self, setting: &str) -> Option<String>;
-
     /// Returns whether data that was written with one value of this setting cannot be used with another.
     fn is_part_of_state(&self, _setting: &str) -> bool {
         false

@@ -142,7 +142,7 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
         inventory: args.inventory.clone(),
         is_earlier: false,
     };
-    let mut suite = TestSuite::read_with(&args.spec, &overrides, &resolution)?;
+    let mut suite = TestSuite::read(&args.spec, &overrides, &resolution)?;
     suite.shrink = (args.no_shrink.then_some(Span(Duration::ZERO)))
         .or(args.shrink)
         .or(suite.shrink);
@@ -180,7 +180,7 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
             && let Some((_, plan)) = suite_dir.unfinished().map_err(read_failure)?
             && !has_planned_tests(&suite, &plan)?
         {
-            let earlier = TestSuite::read_with(
+            let earlier = TestSuite::read(
                 &args.spec,
                 &overrides,
                 &Resolution {

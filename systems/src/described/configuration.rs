@@ -14,7 +14,7 @@ impl Configuration for Described {
     }
 
     fn stock_value(&self, name: &str) -> Option<String> {
-        let by_version = crate::Tunable::store_default(self, name);
+        let by_version = self.store_default(name);
         by_version.or_else(|| self.description.settings.get(name)?.stock_value())
     }
 

@@ -296,6 +296,18 @@ fn write_resolver(write: &Op) -> impl Resolver {
 }
 
 impl Described {
+    /// Returns the value that `tuning` states as the default of the installed version.
+    pub(super) fn store_default(&self, setting: &str) -> Option<String> {
+        let section = self.description.tuning.as_ref()?;
+        // Finding the version may run the server's program.
+        let has_versions = section
+            .store_defaults_since
+            .values()
+            .any(|defaults| defaults.contains_key(setting));
+        let version = if has_versions { self.version() } else { None };
+        section.store_default(setting, version.as_deref())
+    }
+
     fn grpc(&self) -> Option<&grpc::Section> {
         self.description.tuning.as_ref()?.grpc.as_ref()
     }
@@ -330,17 +342,6 @@ impl BulkWrites for Described {
 
 #[async_trait]
 impl Tunable for Described {
-    fn store_default(&self, setting: &str) -> Option<String> {
-        let section = self.description.tuning.as_ref()?;
-        // Finding the version may run the server's program.
-        let has_versions = section
-            .store_defaults_since
-            .values()
-            .any(|defaults| defaults.contains_key(setting));
-        let version = if has_versions { self.version() } else { None };
-        section.store_default(setting, version.as_deref())
-    }
-
     async fn inspect_log(&self, id: &NodeId) -> Result<LogFiles> {
         match &self.description.tuning {
             Some(section) => {

@@ -302,10 +302,6 @@ impl ObjectStorage for Strata {
 }
 
 impl crate::Tunable for Strata {
-    fn store_default(&self, setting: &str) -> Option<String> {
-        self.stock_value(setting)
-    }
-
     fn is_part_of_state(&self, setting: &str) -> bool {
         !self.can_set(setting)
     }

@@ -118,12 +118,7 @@ pub(crate) struct Resolution {
 }
 
 impl TestSuite {
-    #[cfg(test)]
-    pub fn read(path: &Path, overrides: &Overrides) -> Result<Self> {
-        Self::read_with(path, overrides, &Resolution::default())
-    }
-
-    pub fn read_with(path: &Path, overrides: &Overrides, resolution: &Resolution) -> Result<Self> {
+    pub fn read(path: &Path, overrides: &Overrides, resolution: &Resolution) -> Result<Self> {
         let text = crate::spec::settings(path)?;
         file::read(&text, &path.display().to_string(), overrides, resolution)
             .map_err(Failure::usage)

@@ -228,7 +228,8 @@ impl SweepSpec {
         let base = serde_yaml::Value::Mapping(self.base.clone());
         let spec: TestSpec = serde_yaml::from_value(base)
             .map_err(|error| Failure::usage(format!("base: {error}")))?;
-        let is_given = self.base.contains_key("quiet_period") || self.base.contains_key("quiet");
+        let mut given = self.base.keys().filter_map(serde_yaml::Value::as_str);
+        let is_given = given.any(|field| RENAMED.current(field) == "quiet_period");
         let quiet = if self.is_shared() && !is_given {
             Span(QUIET)
         } else {

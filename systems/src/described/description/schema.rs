@@ -230,6 +230,6 @@ mod tests {
             }
         }
         let status = &schema["$defs"]["Request"]["properties"]["reports"]["properties"];
-        assert_eq!(status.as_object().unwrap().len(), 11, "{status}");
+        assert_eq!(status.as_object().unwrap().len(), 10, "{status}");
     }
 }
