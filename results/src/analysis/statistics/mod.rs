@@ -94,24 +94,6 @@ pub(crate) fn rank_of(n: usize, quantile: f64) -> Option<usize> {
     (n > 0).then(|| rank.saturating_sub(1))
 }
 
-/// Bisects an interval `halvings` times to find where `holds` stops being true. Returns the bounds of the final
-/// interval.
-pub(crate) fn bisect(
-    (mut low, mut high): (f64, f64),
-    halvings: u32,
-    holds: impl Fn(f64) -> bool,
-) -> (f64, f64) {
-    for _ in 0..halvings {
-        let middle = 0.5 * (low + high);
-        if holds(middle) {
-            low = middle
-        } else {
-            high = middle
-        }
-    }
-    (low, high)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

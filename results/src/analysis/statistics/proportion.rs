@@ -1,23 +1,16 @@
 //! Exact confidence bounds for a proportion, given k events in n trials (Clopper and Pearson 1934). For k = 0 the upper
 //! bound is 1 - (1 - confidence)^(1/n), which is about 3/n at 95 %.
 
-use super::student::incomplete_beta;
-use super::{Interval, bisect};
+use super::Interval;
+use statrs::function::beta::inv_beta_reg;
 
 /// Returns the one-sided upper confidence bound for k events in n trials. Without trials, it is 1.
 pub fn upper_bound(k: u64, n: u64, confidence: f64) -> f64 {
     if k >= n {
         return 1.0;
     }
-    if k == 0 {
-        return 1.0 - (1.0 - confidence).powf(1.0 / n as f64);
-    }
-    let binomial_cdf =
-        |probability| 1.0 - incomplete_beta(probability, (k + 1) as f64, (n - k) as f64);
-    let (low, high) = bisect((0.0, 1.0), 100, |probability| {
-        binomial_cdf(probability) > 1.0 - confidence
-    });
-    0.5 * (low + high)
+    // The bound is a quantile of a beta distribution.
+    inv_beta_reg((k + 1) as f64, (n - k) as f64, confidence)
 }
 
 /// Returns the one-sided lower confidence bound for k events in n trials.
@@ -49,6 +42,7 @@ mod tests {
             (10, 0.258_866),
             (60, 0.048_703),
             (300, 0.009_936),
+            (100_000, 0.000_030),
         ] {
             let found = upper_bound(0, n, 0.95);
             assert!((found - expected).abs() < 1e-6, "0 of {n}: {found}");

@@ -1,99 +1,21 @@
-//! Student's t distribution, and the regularized incomplete beta function that underlies both it and the binomial
-//! distribution (Abramowitz and Stegun 26.5.8, evaluated by Lentz's method).
+//! Student's t distribution, and the confidence intervals of means that follow from it.
 
-use super::{Interval, bisect, mean, variance};
-use std::cell::RefCell;
-use std::collections::BTreeMap;
+use super::{Interval, mean, variance};
+use statrs::distribution::{ContinuousCDF, StudentsT};
 
-/// Returns the logarithm of the gamma function for x > 0 (Lanczos 1964, g = 7, nine terms).
-fn ln_gamma(x: f64) -> f64 {
-    const TERMS: [f64; 8] = [
-        676.520_368_121_885_1,
-        -1_259.139_216_722_402_8,
-        771.323_428_777_653_1,
-        -176.615_029_162_140_6,
-        12.507_343_278_686_905,
-        -0.138_571_095_265_720_12,
-        9.984_369_578_019_572e-6,
-        1.505_632_735_149_311_6e-7,
-    ];
-    let x = x - 1.0;
-    let base = x + 7.5;
-    let sum = TERMS
-        .iter()
-        .enumerate()
-        .fold(0.999_999_999_999_809_9, |sum, (n, term)| {
-            sum + term / (x + n as f64 + 1.0)
-        });
-    0.5 * std::f64::consts::TAU.ln() + (x + 0.5) * base.ln() - base + sum.ln()
-}
-
-/// Returns I_x(a, b), the cumulative distribution function of the beta distribution.
-pub(super) fn incomplete_beta(x: f64, a: f64, b: f64) -> f64 {
-    if x <= 0.0 {
-        return 0.0;
-    }
-    if x >= 1.0 {
-        return 1.0;
-    }
-    let prefactor =
-        (ln_gamma(a + b) - ln_gamma(a) - ln_gamma(b) + a * x.ln() + b * (-x).ln_1p()).exp();
-    // The continued fraction converges quickly on only one side of the mean.
-    if x < (a + 1.0) / (a + b + 2.0) {
-        prefactor * continued_fraction(x, a, b) / a
-    } else {
-        1.0 - prefactor * continued_fraction(1.0 - x, b, a) / b
-    }
-}
-
-fn continued_fraction(x: f64, a: f64, b: f64) -> f64 {
-    const TINY: f64 = 1e-300;
-    let nonzero = |value: f64| if value.abs() < TINY { TINY } else { value };
-    let mut c = 1.0;
-    let mut d = 1.0 / nonzero(1.0 - (a + b) * x / (a + 1.0));
-    let mut value = d;
-    for m in 1..=500 {
-        let m = f64::from(m);
-        let even = m * (b - m) * x / ((a + 2.0 * m - 1.0) * (a + 2.0 * m));
-        let odd = -(a + m) * (a + b + m) * x / ((a + 2.0 * m) * (a + 2.0 * m + 1.0));
-        let mut step = 1.0;
-        for term in [even, odd] {
-            d = 1.0 / nonzero(1.0 + term * d);
-            c = nonzero(1.0 + term / c);
-            step = c * d;
-            value *= step;
-        }
-        if (step - 1.0).abs() < 1e-15 {
-            break;
-        }
-    }
-    value
-}
-
-/// Returns the cumulative distribution function at `t`, for `freedom` degrees of freedom.
+/// Returns the cumulative distribution function at `t`, for `freedom` degrees of freedom. It is NaN if undefined.
 pub fn cdf(t: f64, freedom: f64) -> f64 {
-    let tail = 0.5 * incomplete_beta(freedom / (freedom + t * t), freedom / 2.0, 0.5);
-    if t > 0.0 { 1.0 - tail } else { tail }
+    match StudentsT::new(0.0, 1.0, freedom) {
+        Ok(distribution) if !t.is_nan() => distribution.cdf(t),
+        _ => f64::NAN,
+    }
 }
 
 /// Returns the inverse of [`cdf`]. `share` must be strictly between 0 and 1.
 pub fn quantile(share: f64, freedom: f64) -> f64 {
-    thread_local! {
-        /// A cache, because planners request the same few quantiles after every round.
-        static CACHE: RefCell<BTreeMap<[u64; 2], f64>> = RefCell::default();
-    }
-    let search = || {
-        let (low, high) = bisect((-1e9, 1e9), 200, |t| cdf(t, freedom) < share);
-        0.5 * (low + high)
-    };
-    if freedom.fract() == 0.0 {
-        CACHE.with_borrow_mut(|cache| {
-            *cache
-                .entry([share, freedom].map(f64::to_bits))
-                .or_insert_with(search)
-        })
-    } else {
-        search()
+    match StudentsT::new(0.0, 1.0, freedom) {
+        Ok(distribution) => distribution.inverse_cdf(share),
+        Err(_) => f64::NAN,
     }
 }
 
@@ -139,6 +61,21 @@ mod tests {
                 "{share} {freedom}: {found}"
             );
         }
+    }
+
+    #[test]
+    fn quantiles_invert_the_distribution_far_into_its_tail() {
+        for freedom in [1.0, 1.3, 2.0, 7.5, 100.0, 10_000.0] {
+            for tail in [0.4, 0.025, 1e-4, 1e-7] {
+                let found = cdf(-quantile(1.0 - tail, freedom), freedom);
+                assert!(
+                    (found / tail - 1.0).abs() < 1e-4,
+                    "{tail} {freedom}: {found}"
+                );
+            }
+        }
+        assert_eq!(cdf(f64::NEG_INFINITY, 3.0), 0.0);
+        assert!(cdf(f64::NAN, 3.0).is_nan() && quantile(0.9, 0.0).is_nan());
     }
 
     /// R's `sleep` data (Student 1908): t.test(extra ~ group) gives -3.3654832 to 0.2054832.
