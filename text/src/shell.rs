@@ -33,6 +33,11 @@ pub fn expand_home(word: &str) -> String {
 
 /// Quotes an argument for a POSIX shell, unless it contains only safe characters.
 pub fn quoted(word: &str) -> String {
+    // `shlex` also quotes `=`, `,` and `%`, which are safe in an argument and common in flags such as `--set a=b`.
+    let is_safe = |c: char| c.is_ascii_alphanumeric() || "-_./=:,+@%".contains(c);
+    if !word.is_empty() && word.chars().all(is_safe) {
+        return word.to_owned();
+    }
     let quoted = shlex::Quoter::new().allow_nul(true).quote(word);
     quoted.expect("only a NUL byte is an error").into_owned()
 }
@@ -68,7 +73,7 @@ mod tests {
         for word in ["plain", "two words", "it's", "", "a=b;c", "$HOME", "a\\b"] {
             assert_eq!(arguments(&quoted(word)).unwrap(), [word]);
         }
-        assert_eq!(quoted("--set"), "--set");
+        assert_eq!(quoted("--set=a,b"), "--set=a,b");
         assert_eq!(command(["cat", "my file"]), "cat 'my file'");
     }
 

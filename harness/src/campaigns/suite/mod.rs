@@ -72,7 +72,7 @@ mod tests {
         let command = resume_command(argv.into_iter().map(String::from));
         assert_eq!(
             command,
-            "shakedown suite 'my suite.yaml' --set 'a=b' --resume"
+            "shakedown suite 'my suite.yaml' --set a=b --resume"
         );
         let again = shell::arguments(&command).unwrap();
         assert_eq!(again[2], "my suite.yaml");
