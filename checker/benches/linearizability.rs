@@ -1,4 +1,4 @@
-//! Benchmarks the linearizability check: `cargo bench -p checker --bench linearizability [CASE]...`
+//! Benchmarks the linearizability check: `cargo bench -p shakedown-checker --bench linearizability [CASE]...`
 //!
 //! Each case generates a history in memory, checks it several times, and reports the minimum time. Peak memory covers
 //! the whole process so far, so run a case alone to measure its memory. The `growth` case shows how time scales with

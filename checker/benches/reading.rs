@@ -1,4 +1,4 @@
-//! Benchmarks history parsing: `cargo bench -p checker --bench reading [CASE]...`
+//! Benchmarks history parsing: `cargo bench -p shakedown-checker --bench reading [CASE]...`
 //!
 //! Each file is generated in memory and parsed several times. The minimum wall-clock time and CPU time are reported; on
 //! a shared machine, rely on the CPU time. An operation is an invocation together with its completion.

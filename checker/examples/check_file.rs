@@ -1,7 +1,7 @@
 //! Checks a history file without the rest of `shakedown`:
 //!
 //! ```sh
-//! cargo run --release -p checker --example check_file -- FILE MODEL
+//! cargo run --release -p shakedown-checker --example check_file -- FILE MODEL
 //! ```
 
 use shakedown_judge::formats::{Options, check_sessions, read_for_model};

@@ -18,7 +18,7 @@ jobs:
       - name: Allow user namespaces
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - &install
-        run: command -v shakedown || cargo install --git "$SHAKEDOWN_GIT" --locked harness
+        run: command -v shakedown || cargo install --git "$SHAKEDOWN_GIT" --locked shakedown
       - run: shakedown doctor
       - &restore
         id: cache

@@ -6,7 +6,7 @@
     SUITE: suites/nightly.yaml
     NIGHT: 20m
   before_script:
-    - command -v shakedown || cargo install --git "$SHAKEDOWN_GIT" --locked harness
+    - command -v shakedown || cargo install --git "$SHAKEDOWN_GIT" --locked shakedown
 part:
   extends: .nightly
   parallel: 2

@@ -135,7 +135,7 @@ pub fn run(cli: Cli) -> Result<u8> {
         Command::Sim(args) => sim::run(&args),
         Command::Completions(args) => completions::run(&args, Cli::command()),
         Command::Man(args) => man::run(&args, Cli::command()),
-        Command::Strata(args) => Ok(::cluster::cli::run(args.command)),
+        Command::Strata(args) => Ok(strata_cli::run(args.command)),
         Command::MaelstromNode(args) => {
             let node = systems::maelstrom::node::Node {
                 name: args.name,
@@ -157,7 +157,7 @@ pub fn run(cli: Cli) -> Result<u8> {
 #[derive(Debug, Args)]
 pub struct Strata {
     #[command(subcommand)]
-    pub command: ::cluster::cli::Command,
+    pub command: strata_cli::Command,
 }
 
 #[derive(Debug, Args)]

@@ -5,8 +5,8 @@ use checker::{Budget, Event, History, Op, Outcome, Phase, ProcessId, Reason, Val
 use cluster::api::{ApiError, ApiResponse, KvOp, Request};
 use cluster::machine::Machine;
 use cluster::replica::Ticket;
-use cluster::sim::{Load, Violation};
 use cluster::types::ServerId;
+use simulation::{Load, Violation};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use systems::strata::operations::{Exchange, ExchangeStep, Failure};
@@ -250,7 +250,7 @@ impl Load for Simulated {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use cluster::sim::{Options, Report, run_with};
+    use simulation::{Options, Report, run_with};
 
     fn simulate(workload: &str, seed: u64) -> Report {
         let workload = workloads::by_name(workload).unwrap();

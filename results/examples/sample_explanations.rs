@@ -1,5 +1,5 @@
 //! Writes a sample page for each kind of violation:
-//! `cargo run -p results --example sample_explanations -- DIRECTORY`.
+//! `cargo run -p shakedown-results --example sample_explanations -- DIRECTORY`.
 
 #[path = "../tests/violations/mod.rs"]
 mod violations;

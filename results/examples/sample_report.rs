@@ -1,4 +1,4 @@
-//! Writes the directory of a synthetic run: `cargo run -p results --example sample_report -- runs`.
+//! Writes the directory of a synthetic run: `cargo run -p shakedown-results --example sample_report -- runs`.
 //!
 //! A second argument, `invalid` or `unknown`, sets the verdict. With `long`, the run lasts ten minutes and has more
 //! than a million operations, which shows how long measuring and plotting take.

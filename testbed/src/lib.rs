@@ -33,7 +33,6 @@ pub mod netns;
 pub mod owned;
 pub mod process;
 pub mod remote;
-#[cfg(feature = "ssh")]
 pub mod ssh;
 pub mod tracer;
 pub mod tree;

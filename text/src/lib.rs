@@ -12,33 +12,22 @@
 //!
 //! This crate is independent of histories and tests. All code that reads a user's file or displays user-provided text
 //! goes through it.
+//!
+//! The checker needs only a part of it, and other projects build the checker. The feature `input` therefore adds [`input`] and
+//! [`similar`], and `settings` adds the rest.
 
+#[cfg(feature = "input")]
+pub mod input;
+#[cfg(feature = "settings")]
 pub mod secrets;
+#[cfg(feature = "settings")]
 pub mod shell;
+pub mod shown;
+#[cfg(feature = "input")]
+pub mod similar;
 pub mod units;
+#[cfg(feature = "settings")]
 pub mod yaml;
 
-pub use shakedown_text::{input, shown, similar};
-
-/// The version that the programs report. Those of the crates stay within 0.1, because their API is compatible.
-pub const RELEASE: &str = "0.3.0";
-
-#[cfg(test)]
-mod tests {
-    use super::RELEASE;
-
-    #[test]
-    fn the_wheel_and_the_changelog_have_the_version_of_the_programs() {
-        assert!(
-            include_str!("../../pyproject.toml").contains(&format!("\nversion = \"{RELEASE}\"\n"))
-        );
-        assert!(include_str!("../../CHANGELOG.md").contains(&format!("\n## {RELEASE}\n")));
-    }
-
-    #[test]
-    fn binstall_asks_for_the_release_that_is_tagged() {
-        let manifest = include_str!("../../harness/Cargo.toml");
-        assert!(manifest.contains(&format!("/download/v{RELEASE}/shakedown-{RELEASE}-")));
-        assert!(manifest.contains(&format!("bin-dir = \"shakedown-{RELEASE}-")));
-    }
-}
+/// The version of all packages and programs.
+pub const RELEASE: &str = env!("CARGO_PKG_VERSION");

@@ -78,7 +78,7 @@ pub fn errors(operations: &[Operation<'_>]) -> BTreeMap<String, Outcomes> {
     let mut errors: BTreeMap<String, Outcomes> = BTreeMap::new();
     for (position, (reason, counts)) in reasons.into_iter().enumerate() {
         let reason = if position < MAX_REASONS {
-            shakedown_text::shown::abbreviate(reason, MAX_REASON_CHARS)
+            text::shown::abbreviate(reason, MAX_REASON_CHARS)
         } else {
             "others".into()
         };

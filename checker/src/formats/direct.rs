@@ -9,11 +9,11 @@ use crate::{
     Budget, Checker, Event, History, OnlineChecker, Phase, UnknownModel, UnknownReason, Verdict,
     checkers_for,
 };
-use shakedown_text::input::{self, Text};
 use std::collections::BTreeMap;
 use std::io::{BufRead, Read};
 use std::path::Path;
 use std::sync::mpsc;
+use text::input::{self, Text};
 
 /// The verdicts for a file, and how the file was interpreted.
 #[derive(Clone, Debug)]

@@ -69,7 +69,7 @@ pub fn completion(invoked: &Op, line: &Line<'_>) -> Option<Op> {
                 Some(steps) => txn.steps = steps,
                 None if line.kind == "ok" => {
                     let text = value.to_plain_string();
-                    let text = shakedown_text::shown::abbreviate(&text, MAX_UNREADABLE_CHARS);
+                    let text = text::shown::abbreviate(&text, MAX_UNREADABLE_CHARS);
                     txn.unreadable = Some(text.into_owned());
                 }
                 None => {}

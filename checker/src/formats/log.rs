@@ -14,8 +14,8 @@ use super::assemble::Assembler;
 use super::datum::{Datum, Notation, Tape};
 use super::line::{Actor, Line};
 use super::source::{Next, ReadError, Source};
-use shakedown_text::shown;
 use std::io::BufRead;
+use text::shown;
 
 /// Maximum length of a value that an error quotes.
 const MAX_QUOTED_CHARS: usize = 60;

@@ -52,11 +52,11 @@ use expected::{Expected, Shape};
 use line::FieldError;
 use operations::Context;
 use reads::{NilPolicy, Shapes};
-use shakedown_text::input::{self, Text};
 pub use source::{LINE_BYTES_MAX, ReadError};
 use std::io::{self, BufRead, Read};
 use std::path::Path;
 use std::sync::mpsc::SyncSender;
+use text::input::{self, Text};
 
 named! {
     /// A history file format.

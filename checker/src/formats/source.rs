@@ -1,9 +1,9 @@
 //! Splits the text of a history into lines or events, and tracks positions for error messages.
 
 use super::datum::Notation;
-use shakedown_text::input::not_utf8;
-use shakedown_text::shown;
 use std::io::{self, BufRead, Cursor, Read};
+use text::input::not_utf8;
+use text::shown;
 
 /// Maximum length of a line or event in bytes. Without a limit, a file without newlines would exhaust memory.
 pub const LINE_BYTES_MAX: usize = 64 << 20;

@@ -29,7 +29,7 @@ pub fn likely_match<'n>(field: &str, unknown: &[&'n str]) -> Option<&'n str> {
     let synonym =
         |name: &&str| synonyms.is_some_and(|(_, all)| all.contains(&&*name.to_lowercase()));
     let names = || unknown.iter().copied();
-    shakedown_text::similar::closest(field, names()).or_else(|| names().find(synonym))
+    text::similar::closest(field, names()).or_else(|| names().find(synonym))
 }
 
 /// The unknown fields, each with the line of its first occurrence, and events that lack a value.
@@ -67,7 +67,7 @@ impl Unread {
                 .names
                 .iter()
                 .map(|(name, line)| {
-                    let shown = shakedown_text::shown::abbreviate(name, MAX_NAME_CHARS);
+                    let shown = text::shown::abbreviate(name, MAX_NAME_CHARS);
                     format!("{shown:?} (line {line}{})", suggestion(name))
                 })
                 .collect();

@@ -3,8 +3,8 @@
 use crate::explain::wording::timestamp;
 use crate::explain::{DrawnAnomaly, Explanation, LongestOrder, Verification};
 use maud::{Markup, html};
-use shakedown_text::shown::capitalize;
 use std::collections::BTreeMap;
+use text::shown::capitalize;
 
 const MAX_STATES: usize = 6;
 /// Maximum number of characters of a state to print.
@@ -171,8 +171,8 @@ pub fn evidence(explanation: &Explanation) -> Vec<String> {
     if core.operations > 0 {
         let summary = format!(
             "The violation can be reproduced with {} of the history's {} {}",
-            shakedown_text::shown::count(core.operations as u64),
-            shakedown_text::shown::count(core.total as u64),
+            text::shown::count(core.operations as u64),
+            text::shown::count(core.total as u64),
             if core.total == 1 {
                 "operation"
             } else {

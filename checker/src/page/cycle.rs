@@ -1,7 +1,7 @@
 //! Draws a dependency cycle. Transactions are stacked boxes joined by labelled arrows, and the last arrow leads back to
 //! the first box. Anomalies without a cycle are drawn as boxes without arrows.
 
-use super::text;
+use super::labels;
 use crate::explain::{CycleStep, DrawnAnomaly};
 use crate::page::draw::{Canvas, Color, Font, Frame, Line, Plot, Side};
 
@@ -31,23 +31,23 @@ struct Row<'a> {
 }
 
 pub(super) fn draw(anomaly: &DrawnAnomaly, title: &str, width: i32) -> Plot {
-    let names = anomaly.steps.iter().map(|step| text::width(&name(step)));
+    let names = anomaly.steps.iter().map(|step| labels::width(&name(step)));
     let text_left = BOX_X + PADDING + names.fold(0, i32::max) + PADDING;
     let longest = anomaly.steps.iter().map(|step| {
-        let boxed = text_left + text::width(text_without_name(step)) + PADDING + 4;
-        boxed.max(EVIDENCE_X + text::width(&step.why) + 2)
+        let boxed = text_left + labels::width(text_without_name(step)) + PADDING + 4;
+        boxed.max(EVIDENCE_X + labels::width(&step.why) + 2)
     });
     // Shrink to the widest text plus a margin.
     let width = width.min((longest.fold(0, i32::max) * 11 / 10).max(MIN_WIDTH));
     let mut end = 4;
     let rows = anomaly.steps.iter().map(|step| {
-        let lines = text::wrap(text_without_name(step), width - text_left - PADDING - 4);
+        let lines = labels::wrap(text_without_name(step), width - text_left - PADDING - 4);
         let (top, bottom) = (
             end,
             end + lines.len() as i32 * LINE_HEIGHT + 2 * PADDING - 3,
         );
         let why = match step.edge {
-            Some(_) => text::wrap(&step.why, width - EVIDENCE_X - 2),
+            Some(_) => labels::wrap(&step.why, width - EVIDENCE_X - 2),
             None => Vec::new(),
         };
         end = bottom

@@ -52,5 +52,5 @@ pub fn around(head: Markup, body: Markup) -> String {
             body { (body) }
         }
     };
-    shakedown_text::shown::page(&page.into_string()).into_owned()
+    text::shown::page(&page.into_string()).into_owned()
 }

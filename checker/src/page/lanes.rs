@@ -2,7 +2,7 @@
 //! operation is red, a strip below shows the state, and background bands mark faults.
 
 use super::layout::{Layout, Point};
-use super::{captions, text};
+use super::{captions, labels};
 use crate::explain::wording::timestamp;
 use crate::explain::{DrawnOperation, DrawnOutcome, Explanation, FaultSpan, LongestOrder};
 use crate::page::draw::{Canvas, Color, Font, Frame, Line, Plot, Side};
@@ -43,7 +43,9 @@ pub(super) fn draw(
         None if narrow => format!("p{process}"),
         _ => captions::process(*process, nodes),
     };
-    let names = processes.iter().map(|process| text::width(&name(process)));
+    let names = processes
+        .iter()
+        .map(|process| labels::width(&name(process)));
     let layout = Layout::new(explanation, names.fold(40, i32::max) + 8, width);
     let top = 6 + explanation.faults.len() as i32 * FAULT_LINE_HEIGHT;
     let lanes_end = top + processes.len() as i32 * LANE_HEIGHT + 4;
@@ -53,7 +55,7 @@ pub(super) fn draw(
     let finding = placement.map(|placement| {
         let stuck = &operations[placement.stuck];
         // Wrap earlier, because this font is larger and bold.
-        text::wrap(
+        labels::wrap(
             &format!(
                 "✗ {}: {}",
                 stuck.label,
@@ -65,7 +67,7 @@ pub(super) fn draw(
     let finding = finding.unwrap_or_default();
     let finding_top = states_top + if placement.is_some() { 30 } else { 0 };
     let details_top = finding_top + finding.len() as i32 * LINE_HEIGHT + 8;
-    let details = |drawn_op: &DrawnOperation| text::wrap(&drawn_op.description, room);
+    let details = |drawn_op: &DrawnOperation| labels::wrap(&drawn_op.description, room);
     let max_detail_lines = operations
         .iter()
         .map(|drawn_op| details(drawn_op).len())
@@ -161,12 +163,12 @@ fn operation(
         DrawnOutcome::Failed => " (failed)",
         DrawnOutcome::Unknown => " (unknown)",
     };
-    let label = text::clip(
+    let label = labels::clip(
         &format!("{}{ending}", drawn_op.label),
         layout.room(drawn_op, operations),
     );
     // A nearly transparent rectangle extends the hover area to the full height of the lane.
-    let hover_range = (from, to.max(from + text::width(&label)));
+    let hover_range = (from, to.max(from + labels::width(&label)));
     canvas.bar(hover_range, (top, top + LANE_HEIGHT - 4), Color::Page, 0.01);
     let (fill, outline, line) = match drawn_op.outcome {
         _ if drawn_op.stuck => (Some((Color::Red, 0.16)), Color::Red, Line::Solid(2)),
@@ -243,8 +245,8 @@ fn states(canvas: &mut Canvas, placement: &LongestOrder, layout: &Layout, top: i
     for ((from, state), to) in segments.into_iter().zip(ends) {
         canvas.group("", state, |canvas| {
             canvas.bar((from + 1, to - 1), (top, top + 20), Color::Quiet, 1.0);
-            if to - from > text::width("xx") {
-                let state = text::clip(state, to - from - 6);
+            if to - from > labels::width("xx") {
+                let state = labels::clip(state, to - from - 6);
                 canvas.label(state, ((from + to) / 2, middle), Font::NAME, Side::Center);
             }
         });
@@ -266,7 +268,7 @@ fn faults(canvas: &mut Canvas, faults: &[FaultSpan], layout: &Layout) {
             let bottom = canvas.frame.bottom;
             canvas.bar((from, to), (top, bottom), fault.color.into(), 0.15);
             let (text, x, side) = if room > 60 {
-                (text::clip(&fault.name, room), from + 4, Side::Left)
+                (labels::clip(&fault.name, room), from + 4, Side::Left)
             } else {
                 (fault.name.clone(), to - 4, Side::Right)
             };
@@ -286,7 +288,7 @@ fn times(canvas: &mut Canvas, layout: &Layout) {
     for (x, time) in layout.x.iter().copied().zip(&layout.times) {
         let label = timestamp(*time);
         // The font is smaller than the one used in the lanes.
-        let half = text::width(&label) * 23 / 50;
+        let half = labels::width(&label) * 23 / 50;
         if x - half >= free_from && x + half <= layout.width() && label != last {
             canvas.line((x, y - 2), (x, y + 3), Color::Muted);
             canvas.label(&label, (x, y + 10), Font::SMALL, Side::Center);

@@ -3,7 +3,7 @@
 //! The order of events is exact, but distances are not to scale, because operations may be microseconds or minutes
 //! apart. Each gap is made wide enough for its content, and only the remaining space is distributed by elapsed time.
 
-use super::text;
+use super::labels;
 use crate::explain::{DrawnOperation, Explanation, LongestOrder};
 
 /// Minimum distance between two events, which separates adjacent bars.
@@ -77,13 +77,13 @@ impl Layout {
                     x[at] = x[at].max(begin + MIN_BAR_WIDTH);
                 }
                 if next_in_lane(drawn_op, operations) == Some(at) {
-                    x[at] = x[at].max(begin + text::width(&drawn_op.label).min(label) + GAP);
+                    x[at] = x[at].max(begin + labels::width(&drawn_op.label).min(label) + GAP);
                 }
             }
             end = x[at] + GAP + POINT * points_in[at];
         }
         for drawn_op in operations {
-            end = end.max(x[drawn_op.invoked_at] + text::width(&drawn_op.label).min(label) + GAP);
+            end = end.max(x[drawn_op.invoked_at] + labels::width(&drawn_op.label).min(label) + GAP);
         }
         let right = end.max(width - GAP);
         spread(&mut x, &times, right - end);

@@ -9,11 +9,11 @@ mod captions;
 mod cycle;
 pub mod draw;
 pub mod frame;
+mod labels;
 mod lanes;
 mod layout;
 mod sheet;
 mod style;
-mod text;
 
 pub use captions::evidence;
 
@@ -60,7 +60,7 @@ pub fn page(source: &Source<'_>, verdicts: &BTreeMap<String, Verdict>) -> String
                 h1 { (source.file) " as " (source.model) }
             }
             @if worst == Validity::Valid {
-                p.reason { "All " (shakedown_text::shown::count(source.events as u64)) " events were checked, and no violation was found." }
+                p.reason { "All " (text::shown::count(source.events as u64)) " events were checked, and no violation was found." }
             }
         }
         main {

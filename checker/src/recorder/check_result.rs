@@ -2,9 +2,9 @@
 
 use crate::explain::{self, DrawnOutcome, Explanation};
 use crate::{Budget, Checker, History, Validity, Verdict, check_all};
-use shakedown_text::shown;
 use std::collections::BTreeMap;
 use std::fmt;
+use text::shown;
 
 /// The verdicts for a recording. `Display` prints the counterexample, if there is one.
 #[derive(Clone, Debug)]

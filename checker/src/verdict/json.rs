@@ -118,7 +118,7 @@ impl Verdict {
                 _ => MAX_SENTENCE_CHARS,
             };
             if let Json::String(text) = value
-                && let Cow::Owned(short) = shakedown_text::shown::abbreviate(text, max_chars)
+                && let Cow::Owned(short) = text::shown::abbreviate(text, max_chars)
             {
                 *text = short;
             }

@@ -18,7 +18,7 @@ pub struct Completions {
 /// Prints the script. `shakedown` is the clap definition of this program.
 pub fn run(args: &Completions, shakedown: Command) -> Result<u8> {
     let mut command = match args.program.as_str() {
-        "strata" => cluster::cli::Cli::command(),
+        "strata" => strata_cli::Cli::command(),
         _ => shakedown,
     };
     let mut text = Vec::new();

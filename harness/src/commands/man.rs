@@ -21,7 +21,7 @@ pub fn run(args: &Man, shakedown: Command) -> Result<u8> {
 
 fn write(dir: &Path, shakedown: Command) -> Result<()> {
     let staging = tempfile::tempdir()?;
-    for program in [shakedown, cluster::cli::Cli::command()] {
+    for program in [shakedown, strata_cli::Cli::command()] {
         clap_mangen::generate_to(program.disable_help_subcommand(true), staging.path())?;
     }
     let mut pages = Vec::new();

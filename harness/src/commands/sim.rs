@@ -5,15 +5,15 @@ use crate::flags::Output;
 use crate::simulated::Simulated;
 use crate::spec::Span;
 use clap::Args;
-use cluster::bugs::Bug;
-use cluster::sim::campaign::{self, Detection, Summary};
-use cluster::sim::{self, Options, Report};
 use results::conclusion::{Conclusion, Outcome, Subject};
 use serde_json::{Map, Value, json};
+use simulation::campaign::{self, Detection, Summary};
+use simulation::{Options, Report};
 use std::io::IsTerminal;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
+use strata::bugs::Bug;
 
 #[derive(Clone, Debug, Args)]
 pub struct Sim {
@@ -100,10 +100,10 @@ fn simulate(args: &Sim, seed: u64) -> Report {
     match args.workload.as_deref().map(workload) {
         Some(Ok(workload)) => {
             let load = Simulated::new(workload, seed, options.clients);
-            sim::run_with(seed, &options, Box::new(load))
+            simulation::run_with(seed, &options, Box::new(load))
         }
         // An unknown workload name has already been rejected.
-        Some(Err(_)) | None => sim::run(seed, &options),
+        Some(Err(_)) | None => simulation::run(seed, &options),
     }
 }
 
@@ -303,7 +303,7 @@ fn hunt(args: &Sim) -> Result<u8> {
     for bug in selected_bugs {
         let hunt = campaign::detect(bug, trials, args.limit, &never_stop).ok_or_else(|| {
             Failure::usage(
-                "this build has no planted bugs; use `cargo run --release -p harness --features bugs -- sim --bugs`",
+                "this build has no planted bugs; use `cargo run --release --features bugs -- sim --bugs`",
             )
         })?;
         eprintln!(

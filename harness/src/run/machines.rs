@@ -138,7 +138,7 @@ fn agent() -> Result<PathBuf> {
         Ok(agent)
     } else {
         Err(Failure::usage(format!(
-            "{} is missing, which other machines need. Install the release archive, or `cargo install` the packages harness, agent and cluster (docs/start.md). In a checkout, run `cargo build`",
+            "{} is missing, which other machines need. Install the release archive, or `cargo install` the package shakedown (docs/start.md). In a checkout, run `cargo build`",
             agent.display()
         )))
     }

@@ -21,7 +21,7 @@ pub fn built_in() -> Program {
     Program {
         path: "shakedown strata".into(),
         bytes: 0,
-        sha256: cluster::BUILD.into(),
+        sha256: strata::BUILD.into(),
     }
 }
 

@@ -7,7 +7,7 @@ fn assert_holds(seed: u64) -> Coverage {
     let report = run(seed, &Options::from_seed(seed));
     assert_eq!(
         report.violation, None,
-        "reproduce with `shakedown sim --seed {seed}` or `STRATA_SIM_SEED={seed} cargo test -p simulation`"
+        "reproduce with `shakedown sim --seed {seed}` or `STRATA_SIM_SEED={seed} cargo test -p strata-simulation`"
     );
     report.coverage
 }

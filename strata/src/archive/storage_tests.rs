@@ -1,5 +1,5 @@
 //! Conformance tests for the storage backends: a local directory, a mock of WebHDFS, and the in-memory storage.
-//! `harness/tests` covers real S3 servers, and `strata/program/tests` a real HDFS.
+//! `harness/tests` covers real S3 servers, and `harness/tests/strata` a real HDFS.
 
 use super::location::Location;
 use super::objects::{Listed, MemoryObjects};

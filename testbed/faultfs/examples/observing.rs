@@ -1,7 +1,7 @@
 //! Measures what it costs to observe crash points: the throughput of one disk with and without observation, alternating.
 //!
 //! ```sh
-//! sudo cargo run --release -p faultfs --example observing [SECONDS_PER_TURN]
+//! sudo cargo run --release -p shakedown-faultfs --example observing [SECONDS_PER_TURN]
 //! ```
 //!
 //! The observed disk is armed as it is during crash-point exploration: at every point except 400 known ones. The

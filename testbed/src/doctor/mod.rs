@@ -81,12 +81,6 @@ fn decide(requested: EnvironmentKind, capabilities: &[Capability]) -> Result<Cho
     let Some(candidate) = requested.description() else {
         return choose_automatically(capabilities);
     };
-    if candidate.elsewhere && cfg!(not(feature = "ssh")) {
-        let name = candidate.name;
-        return Err(Error::Unsupported(format!(
-            "this program was built without {name}: leave out --no-default-features, or add --features ssh"
-        )));
-    }
     match missing_for(candidate, capabilities) {
         None => Ok(Choice {
             name: candidate.name.to_owned(),

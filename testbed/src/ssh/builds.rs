@@ -66,10 +66,12 @@ impl BuildTarget {
             Some(prefix) => {
                 let root = text::shell::quoted(&prefix.join(&target).display().to_string());
                 format!(
-                    "cargo install --locked --git \"file://$PWD\" --target {target} --root {root} agent cluster"
+                    "cargo install --locked --git \"file://$PWD\" --target {target} --root {root} shakedown"
                 )
             }
-            None => format!("cargo build --release -p agent -p cluster --target {target}"),
+            None => format!(
+                "cargo build --release --bin shakedown-agent --bin strata --target {target}"
+            ),
         };
         if is_foreign {
             format!(

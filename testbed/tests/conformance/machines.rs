@@ -32,10 +32,7 @@ fn why_unavailable() -> Option<String> {
         return Some("this is not the root user".into());
     }
     if !agent().is_file() {
-        return Some(format!(
-            "{} is missing: cargo build -p agent",
-            agent().display()
-        ));
+        return Some(format!("{} is missing: cargo build", agent().display()));
     }
     let directories = ["/usr/sbin", "/sbin", "/usr/bin", "/bin"].map(Path::new);
     let is_installed = |program: &&str| {

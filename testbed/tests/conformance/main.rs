@@ -5,7 +5,6 @@
 mod cases;
 mod held_requests;
 mod lifecycle;
-#[cfg(feature = "ssh")]
 mod machines;
 mod measurements;
 mod programs;
@@ -86,10 +85,7 @@ fn run_all(args: &[String]) -> ExitCode {
             Err(reason) => tools::report_skipped("netns", &format!("as {}: {reason}", user.name)),
         }
     }
-    #[cfg(feature = "ssh")]
-    {
-        all_passed &= machines::in_lab(&filters);
-    }
+    all_passed &= machines::in_lab(&filters);
     ExitCode::from(u8::from(!all_passed))
 }
 

@@ -92,7 +92,6 @@ pub fn cases(name: &str, directory: &Path, filters: &[&str]) -> CaseResult {
         a_syncfs_fails_on_a_failing_disk,
     );
     each!(measurements: info_round_trip, info_throughput, info_bulk);
-    #[cfg(feature = "ssh")]
     if name == "ssh" {
         use crate::machines;
         each!(machines: info_cut_latency);
@@ -120,7 +119,6 @@ async fn open(
     name: &str,
     directory: &Path,
 ) -> Result<Arc<dyn Environment>, Box<dyn std::error::Error + Send + Sync>> {
-    #[cfg(feature = "ssh")]
     if name == "ssh" {
         return crate::machines::open(directory).await;
     }

@@ -106,7 +106,7 @@ fn describe(op: &Op) -> String {
 }
 
 /// A seed must always give the same plan. If this test fails because a generator was changed on purpose, update the
-/// expected plans with `PLANS=1 cargo test -p workloads`. If it fails after a dependency update, that is a regression.
+/// expected plans with `PLANS=1 cargo test -p shakedown-workloads`. If it fails after a dependency update, that is a regression.
 #[test]
 fn seed_42_gives_the_plans_it_always_gave() {
     let mut plans = String::new();

@@ -21,8 +21,8 @@ use crate::Op;
 use crate::model::{self, Model};
 use crate::registry::{Create, Definition, ReadShape, Reads};
 use crate::verdict::Checker;
-use shakedown_text::units::duration;
 use std::time::Duration;
+use text::units::duration;
 
 pub(super) static BOUNDED_STALENESS: Definition = Definition {
     name: "bounded-staleness",

@@ -18,9 +18,9 @@ use super::{faults, wording};
 use crate::history::{Operation, elements};
 use crate::violation::{Anomaly, Violation};
 use crate::{Checker, History, Validity, Verdict};
-use shakedown_text::shown::capitalize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
+use text::shown::capitalize;
 
 /// A longer description is cut at the end of its first clause.
 const MAX_DESCRIPTION_BYTES: usize = 240;

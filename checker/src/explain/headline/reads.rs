@@ -187,5 +187,5 @@ fn is_initial(object: &dyn Sequential, read: &Operation<'_>) -> bool {
 }
 
 fn brief(value: &Value) -> String {
-    shakedown_text::shown::abbreviate(&value.to_string(), MAX_VALUE_CHARS).into_owned()
+    text::shown::abbreviate(&value.to_string(), MAX_VALUE_CHARS).into_owned()
 }

@@ -118,7 +118,7 @@ impl Plot {
             self.escaped_title(),
             self.body
         );
-        shakedown_text::shown::page(&svg).into_owned()
+        text::shown::page(&svg).into_owned()
     }
 
     fn escaped_title(&self) -> String {

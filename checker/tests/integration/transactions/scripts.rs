@@ -1,5 +1,5 @@
 //! Golden tests. Each script has a model, a history in the [notation](super::notation), a `---` line, and the expected
-//! output. `UPDATE=1 cargo test -p checker --test integration transactions` rewrites the expected output; review the diff.
+//! output. `UPDATE=1 cargo test -p shakedown-checker --test integration transactions` rewrites the expected output; review the diff.
 
 use super::{anomalies, check_history, notation};
 use checker::transactions::Datatype;
