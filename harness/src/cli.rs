@@ -1,13 +1,18 @@
-//! The command line. Each command defines its flags in its own file under [`commands`](crate::commands), and shared
-//! flags are in [`flags`](crate::flags).
+//! The command line. Each command defines its flags in its own file under [`commands`](crate::cli::commands), and shared
+//! flags are in [`flags`](crate::cli::flags).
 //!
 //! The doc comments on commands and flags are the `--help` text and the reference; `docs/` does not repeat them.
 
+pub(crate) mod commands;
+mod entry;
+pub(crate) mod flags;
 mod help;
 mod overwrites;
 mod parser;
 
-use crate::commands::{
+pub use entry::main;
+
+use crate::cli::commands::{
     accept, analyze, bench, bisect, check, cluster, compare, completions, convert, doctor,
     evidence, explore, gc, gen_history, heal, list, man, merge, report, serve, shrink, sim, suite,
     sweep, system, test, tune,
@@ -109,7 +114,7 @@ pub enum Command {
 }
 
 /// Runs a command and returns its exit code.
-pub fn run(cli: Cli) -> Result<u8> {
+fn run(cli: Cli) -> Result<u8> {
     match cli.command {
         Command::Test(args) => test::run(&args),
         Command::Explore(args) => explore::run(&args),

@@ -1,7 +1,7 @@
 //! Tests of the documentation: links resolve, commands parse, and tables match the code.
 
-use crate::campaigns::sweep::spec::SweepSpec;
 use crate::cli::Cli;
+use crate::experiment::sweep::spec::SweepSpec;
 use checker::transactions::Isolation;
 use clap::Parser;
 use clap::error::ErrorKind;

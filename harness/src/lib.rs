@@ -1,32 +1,39 @@
 //! The `shakedown` command, which deploys a store, runs workloads and faults against it, and checks the results.
 //!
-//! The crate has three layers, each of which depends only on those below it:
+//! The modules form layers, and each uses only those below it:
 //!
-//! | layer | modules |
+//! | layer | what it does |
 //! |---|---|
-//! | commands | [`cli`] defines the command line, [`commands`] has one module per command, and [`flags`] has their shared flags; [`serve`] is the web server, and [`gc`] selects runs to remove |
-//! | [`campaigns`] | resumable series of runs: suites, sweeps, tunings, A/B comparisons, shrinking |
-//! | runs | `run::execute` lists the phases of a run; a [`spec`] holds its settings, the [`interpreter`] performs its operations, and [`watch`] monitors availability |
-//!
-//! [`exit`] defines the exit codes, [`run_store`] walks the runs directory, `secrets` keeps secrets out of it, and [`simulated`] runs workloads in
-//! strata's simulation.
+//! | [`cli`] | parses the flags and prints the results, with one module for each command |
+//! | `merge`, `serve` | combine the parts of a series, and show the runs in a browser |
+//! | `suite` | runs a list of tests, typically every night |
+//! | `experiment` | measures variants of a store under faults, for `tune`, `sweep` and `compare` |
+//! | `investigate` | shrinks and bisects a failure, and packs its evidence |
+//! | `explore` | searches for failures, by crashing the store at its crash points |
+//! | `series`, `simulated` | have what all resumable series of runs share, and run a workload in strata's simulation |
+//! | `run` | executes one run; `run::execute` lists its phases |
+//! | `run_store` | walks, shares and cleans the runs directory |
+//! | `spec` | holds the settings of a run, without their secrets |
+//! | `progress`, `interrupt`, `log` | deal with the terminal, signals and the log file |
+//! | `exit` | defines the exit codes and the errors |
 
-pub mod campaigns;
 pub mod cli;
-pub mod commands;
 #[cfg(test)]
 mod documents;
-pub mod exit;
-pub mod flags;
-pub mod gc;
-pub mod interpreter;
-pub mod interrupt;
-pub mod log;
-pub mod progress;
-pub mod run;
-pub mod run_store;
-mod secrets;
-pub mod serve;
-pub mod simulated;
-pub mod spec;
-pub mod watch;
+mod exit;
+mod experiment;
+mod explore;
+mod interrupt;
+mod investigate;
+#[cfg(test)]
+mod layers;
+mod log;
+mod merge;
+mod progress;
+mod run;
+mod run_store;
+mod series;
+mod serve;
+mod simulated;
+mod spec;
+mod suite;

@@ -2,13 +2,13 @@
 //! but disks, networks and clocks are simulated, so a seed always gives the same result.
 
 use checker::{Budget, Event, History, Op, Outcome, Phase, ProcessId, Reason, Validity, check_all};
-use cluster::api::{ApiError, ApiResponse, KvOp, Request};
-use cluster::machine::Machine;
-use cluster::replica::Ticket;
-use cluster::types::ServerId;
 use simulation::{Load, Violation};
 use std::collections::BTreeMap;
 use std::time::Duration;
+use strata::api::{ApiError, ApiResponse, KvOp, Request};
+use strata::machine::Machine;
+use strata::replica::Ticket;
+use strata::types::ServerId;
 use systems::strata::operations::{Exchange, ExchangeStep, Failure};
 use workloads::{Context, Generator, Next, Workload};
 

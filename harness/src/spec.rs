@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use systems::MAX_NODES;
 use testbed::disk::Filesystem;
 use text::units::field;
 use text::yaml::Document;
@@ -23,13 +24,11 @@ pub mod repeat;
 pub(crate) mod resolve;
 mod scalars;
 pub(crate) mod scenario;
+pub(crate) mod secrets;
 pub mod stored;
 mod system_defaults;
 
 pub(crate) use resolve::Adaptable;
-
-/// Maximum number of nodes of a run.
-pub(crate) const MAX_NODES: usize = 9;
 
 /// The value of `--nemesis` that disables faults.
 const NO_FAULTS: &str = "none";

@@ -16,6 +16,7 @@ pub mod backups;
 mod bulk_writes;
 pub mod client_clocks;
 mod cluster;
+pub mod compose;
 mod configuration;
 mod contract;
 pub mod described;
@@ -28,6 +29,7 @@ pub mod maelstrom;
 mod maintenance;
 mod null;
 mod object_storage;
+pub mod permissions;
 mod processes;
 mod properties;
 pub mod registry;
@@ -74,6 +76,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use testbed::{Environment, NodeId};
+
+/// Maximum number of nodes in a run.
+pub const MAX_NODES: usize = 9;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {

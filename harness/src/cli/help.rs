@@ -1,7 +1,7 @@
 //! The layout of `--help`: commands grouped by task, and examples for the main commands.
 
-use crate::campaigns::explore;
-use crate::commands::tune;
+use crate::cli::commands::tune;
+use crate::explore;
 use crate::spec::TestSpec;
 use clap::{Arg, Command};
 use itertools::Itertools;

@@ -1,12 +1,12 @@
 //! Runs the nemesis, and forwards its steps to the history, the progress line and the recovery monitor.
 
 use super::prepare::PreparedRun;
-use super::recovering::Recovering;
-use super::recovery::Control;
 use crate::exit::Result;
-use crate::interpreter::{Clock, NemesisNote};
+use crate::run::checks::recovery::Control;
+use crate::run::load::interpreter::{Clock, NemesisNote};
+use crate::run::load::recovering::Recovering;
+use crate::run::observe::recent::{Recent, ServiceLevel};
 use crate::spec::stored::SavedSpec;
-use crate::watch::recent::{Recent, ServiceLevel};
 use anyhow::Context as _;
 use checker::history::faults::{FaultRecord, Step};
 use nemesis::{Breach, Convergence};

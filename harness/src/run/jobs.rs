@@ -4,7 +4,7 @@
 //! number therefore grows while CPUs are idle, and shrinks when many threads wait for one. The *pressure* is the
 //! average number of runnable threads for each CPU.
 
-use super::machine;
+use crate::run::environment::machine;
 use std::time::{Duration, Instant};
 use testbed::process::usage::total_cpu_time;
 

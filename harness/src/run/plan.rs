@@ -115,3 +115,26 @@ pub fn fresh_seed() -> u64 {
     // Keep it short enough to type.
     workloads::seed::derive(time.as_nanos() as u64, "seed") % 1_000_000_000
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_defaults_of_every_shipped_store_make_a_spec_with_faults() {
+        for description in systems::described::shipped::all() {
+            let mut spec = TestSpec::default()
+                .with_defaults_of(Some(&description.system))
+                .unwrap();
+            let built_in = TestSpec::default().with_defaults_of(None).unwrap();
+            assert_eq!(spec == built_in, description.defaults.is_empty());
+            spec.adapt_to(Some(description)).unwrap();
+            spec.validate().unwrap();
+            let plan = fault_plan(&spec, &[nemesis::Kind::Kill], 1).unwrap();
+            plan.check().unwrap();
+            assert!(
+                plan.faults[2].duration_ms >= 800 * u64::from(spec.fault_time_scale.unwrap_or(1))
+            );
+        }
+    }
+}

@@ -1,12 +1,14 @@
 //! Prepares a validated spec for a run: creates the environment, with the disks and clocks that its faults need.
 
-use super::program::Binary;
-use super::skipped_faults::{self, SkippedFaults};
-use super::{crash_points, filesystem, machines, prefill, workload};
+use super::crash_points;
 use crate::exit::{Failure, Result};
 use crate::progress::Progress;
+use crate::run::checks::skipped_faults::{self, SkippedFaults};
+use crate::run::environment::program::Binary;
+use crate::run::environment::{filesystem, machines};
+use crate::run::load::{prefill, workload};
+use crate::run::observe::requests::Requests;
 use crate::spec::TestSpec;
-use crate::watch::requests::Requests;
 use futures::future::try_join_all;
 use nemesis::explore::Explorer;
 use nemesis::scenario::{LoadControl, Scenario};

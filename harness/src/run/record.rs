@@ -1,12 +1,15 @@
 //! Builds the metadata that is stored before a run starts.
 
 use super::prepare::PreparedRun;
-use super::program::{self, Binary};
-use super::recovery::integrity;
-use super::{machine, server_checks, upgrade, workload};
+use super::upgrade;
 use crate::exit::Result;
-use crate::secrets::Redaction;
+use crate::run::checks::recovery::integrity;
+use crate::run::checks::server_checks;
+use crate::run::environment::machine;
+use crate::run::environment::program::{self, Binary};
+use crate::run::load::workload;
 use crate::spec::TestSpec;
+use crate::spec::secrets::Redaction;
 use crate::spec::stored::{BOOTS, SOURCES, SavedSpec};
 use nemesis::{FaultPlan, Kind};
 use results::{Deviation, Marks, Method, Run, RunDir};
@@ -26,9 +29,13 @@ impl PreparedRun {
             .iter()
             .map(|checker| checker.name())
             .chain(self.environment.iter().flat_map(|_| server_checks::CHECKS))
-            .chain(self.environment.iter().map(|_| super::recovery::CHECK))
+            .chain(
+                self.environment
+                    .iter()
+                    .map(|_| crate::run::checks::recovery::CHECK),
+            )
             .chain(integrity::is_available(self.system.as_ref()).then_some(integrity::CHECK))
-            .chain(self.backups().map(|_| super::backups::CHECK))
+            .chain(self.backups().map(|_| crate::run::checks::backups::CHECK))
             .chain(self.scenario().map(|_| super::episodes::CHECK))
             .map(str::to_owned)
             .collect();

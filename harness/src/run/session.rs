@@ -3,15 +3,15 @@
 //! Every command that runs tests (`test` itself, sweeps, suites, comparisons, shrinking) uses a
 //! session, so that they all choose the environment and handle interrupts in the same way.
 
-use super::evaluation::CheckedRun;
-use super::file_limit;
 use super::prepare::{self, ValidatedTest};
 use crate::exit::{At as _, Failure, Result};
-use crate::flags::Output;
 use crate::interrupt::Interrupt;
 use crate::progress::Progress;
-use crate::secrets;
+use crate::run::checks::evaluation::CheckedRun;
+use crate::run::environment::file_limit;
+use crate::run_store::shared_run;
 use crate::spec::TestSpec;
+use crate::spec::secrets;
 use futures::FutureExt;
 use nemesis::explore::Explorer;
 use results::RunDir;
@@ -47,23 +47,6 @@ pub(crate) fn choose_environment(checked: &ValidatedTest) -> Result<Choice> {
             why: "the system has no servers".into(),
         })
     }
-}
-
-/// Does for `--plan` what starts a session: it checks the environment, and names the machines.
-pub(crate) fn preview(checked: &ValidatedTest, output: Output) -> Result<()> {
-    choose_environment(checked)?;
-    if checked.system.servers().is_none() {
-        return Ok(());
-    }
-    for line in super::machines::planned(&checked.spec)? {
-        let line = text::shown::inline(&line);
-        if output.json {
-            eprintln!("{line}");
-        } else {
-            println!("{line}");
-        }
-    }
-    Ok(())
 }
 
 /// Runs `work` with a session in the environment that `checked` requests.
@@ -185,7 +168,7 @@ impl Session {
         };
         // These futures are large, and a debug build would copy them to the stack in each caller.
         if self.can_isolate() {
-            Box::pin(super::isolated::run(run)).await
+            Box::pin(crate::run::environment::isolated::run(run)).await
         } else {
             Box::pin(run()).await
         }
@@ -239,7 +222,7 @@ impl Session {
         file_limit::check(&checked, &self.choice.name)?;
         checked.explorer = explorer.or(checked.explorer);
         if let Some((explorer, rate)) = checked.explorer.as_ref().zip(checked.spec.failure_rate) {
-            explorer.limit_repetitions(super::reproducer::repetitions(rate));
+            explorer.limit_repetitions(crate::run::checks::reproducer::repetitions(rate));
         }
         if let (Some(fast_start), Some(_)) = (checked.system.fast_start(), &checked.explorer) {
             fast_start.shorten_starts();
@@ -262,7 +245,7 @@ impl Session {
         text::secrets::keep_public(&std::path::absolute(runs)?.to_string_lossy());
         let checked = super::execute(prepared, directory.clone(), progress, &self.interrupt).await;
         // The verdict stands. Until a later command has redacted the run, it is only shared with its secrets at hand.
-        if let Err(failure) = secrets::redact_run(&directory) {
+        if let Err(failure) = shared_run::redact_run(&directory) {
             progress.note(&format!(
                 "cannot remove the secrets from the logs: {failure}"
             ));

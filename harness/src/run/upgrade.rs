@@ -46,7 +46,7 @@ pub fn offer(spec: &TestSpec, system: &dyn System) -> Result<()> {
 /// Returns the new program's path and hash, as a name and value for the results.
 pub fn described(system: &dyn System) -> Option<(String, String)> {
     let path = system.servers()?.releases()?.new_program()?;
-    let program = super::program::identify(&path).ok()?;
+    let program = crate::run::environment::program::identify(&path).ok()?;
     let version = system
         .software()
         .and_then(|software| software.version_of(&path));

@@ -1,10 +1,12 @@
 //! Validates a spec against its system and environment before anything is started.
 
 use super::plan::{OTHER_FAULTS_TIME, fault_plan};
-use super::program::{self, Binary};
-use super::{crash_points, filesystem, machines, upgrade, workload};
+use super::{crash_points, upgrade};
 use crate::exit::{Failure, Result};
 use crate::progress::warn;
+use crate::run::environment::program::{self, Binary};
+use crate::run::environment::{filesystem, machines};
+use crate::run::load::workload;
 use crate::spec::repeat::RepeatedRun;
 use crate::spec::{Adaptable, Setting, Size, Span, TestSpec};
 use itertools::Itertools;
@@ -195,7 +197,7 @@ pub(crate) fn validate(mut spec: TestSpec, binary: Option<PathBuf>) -> Result<Va
         warn_of_ambiguous_units(&spec, description);
     }
     workload::check_served(&spec.workloads, system.as_ref())?;
-    super::traffic::check(&spec, system.as_ref())?;
+    crate::run::load::traffic::check(&spec, system.as_ref())?;
     let uses_client_program =
         |description: &Description| description.client.is_some() || description.maelstrom.is_some();
     if described.is_some_and(uses_client_program) {
@@ -280,7 +282,7 @@ pub(crate) fn validate(mut spec: TestSpec, binary: Option<PathBuf>) -> Result<Va
     }
     nemesis::check(&kinds, &capabilities, system.as_ref())
         .map_err(|error| Failure::usage(format!("nemesis: {error}")))?;
-    if let Some(backups) = super::backups::wanted(&spec, &kinds, system.as_ref()) {
+    if let Some(backups) = crate::run::checks::backups::wanted(&spec, &kinds, system.as_ref()) {
         backups.check_installed().map_err(Failure::usage)?;
     }
     fault_plan(&spec, &kinds, 0)?;

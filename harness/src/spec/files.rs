@@ -3,7 +3,7 @@
 
 use super::TestSpec;
 use crate::exit::{At as _, Result};
-use crate::secrets::private_files;
+use crate::spec::secrets::private_files;
 use serde::{Deserialize, Serialize};
 use std::fs;
 use std::path::{Path, PathBuf};

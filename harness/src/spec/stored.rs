@@ -1,8 +1,8 @@
 //! The `spec.yaml` of a run directory: the resolved settings and the metadata of the run.
 
 use crate::exit::{Failure, Result};
-use crate::secrets::Redaction;
 use crate::spec::TestSpec;
+use crate::spec::secrets::Redaction;
 use results::{Marks, Method, Run, RunDir};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -59,7 +59,7 @@ impl SavedSpec {
     /// Returns the text of the file, without secrets.
     pub fn yaml(&self) -> Result<String> {
         let mut stored = self.clone();
-        stored.argv = crate::secrets::redact_arguments(stored.argv.into_iter());
+        stored.argv = crate::spec::secrets::redact_arguments(stored.argv.into_iter());
         if stored.redaction != Redaction::Complete {
             stored.redaction = Redaction::Pending;
         }

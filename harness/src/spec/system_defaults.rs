@@ -49,26 +49,3 @@ impl TestSpec {
         )))
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_defaults_of_every_shipped_store_make_a_spec_with_faults() {
-        for description in systems::described::shipped::all() {
-            let mut spec = TestSpec::default()
-                .with_defaults_of(Some(&description.system))
-                .unwrap();
-            let built_in = TestSpec::default().with_defaults_of(None).unwrap();
-            assert_eq!(spec == built_in, description.defaults.is_empty());
-            spec.adapt_to(Some(description)).unwrap();
-            spec.validate().unwrap();
-            let plan = crate::run::prepare::fault_plan(&spec, &[nemesis::Kind::Kill], 1).unwrap();
-            plan.check().unwrap();
-            assert!(
-                plan.faults[2].duration_ms >= 800 * u64::from(spec.fault_time_scale.unwrap_or(1))
-            );
-        }
-    }
-}

@@ -4,19 +4,19 @@ use crate::runs::cluster_permit;
 use crate::sandbox::Sandbox;
 use crate::tools::skip;
 use checker::store::BLOCK;
-use cluster::api::Scan;
-use cluster::archive::restore::{
+use strata::api::Scan;
+use strata::archive::restore::{
     ClusterSelector, RestoreTarget, clusters, inventories, newest_snapshot, restore,
 };
-use cluster::archive::{Objects, location};
-use cluster::checkpoint::{Policy, RetentionPolicy, chain::Mode};
-use cluster::disk::{Disk, SimDisk};
-use cluster::log::Segments;
-use cluster::machine::{Machine, Message};
-use cluster::offline::Point;
-use cluster::shards::data_dir;
-use cluster::store::open_shards_as;
-use cluster::types::{ServerId, ShardId};
+use strata::archive::{Objects, location};
+use strata::checkpoint::{Policy, RetentionPolicy, chain::Mode};
+use strata::disk::{Disk, SimDisk};
+use strata::log::Segments;
+use strata::machine::{Machine, Message};
+use strata::offline::Point;
+use strata::shards::data_dir;
+use strata::store::open_shards_as;
+use strata::types::{ServerId, ShardId};
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};

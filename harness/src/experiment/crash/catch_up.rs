@@ -1,0 +1,137 @@
+//! Measures how long a follower takes to catch up after it was down (`--after lag`).
+//!
+//! This is for a fixed `--downtime`, the user's data, or a slower disk. Otherwise a run lags the follower until the log is compacted.
+
+use super::{KILL_TIMEOUT, POLL_INTERVAL, Restarts, applied, nominal_time, overwrites, status};
+use crate::exit::{Failure, Result};
+use crate::experiment::crash::page_cache::PageCache;
+use crate::progress::Progress;
+use crate::run::load::maintenance::Maintenance;
+use crate::run::observe::catch_up::Marker;
+use crate::run::observe::requests::Requests;
+use crate::run::prepare::ValidatedTest;
+use crate::run::servers;
+use results::Measurement;
+use results::experiment::Design;
+use std::time::Duration;
+use systems::System;
+use testbed::NodeId;
+use tokio::time::{Instant, sleep, timeout};
+
+/// Counters in a status may be this old.
+const COUNTER_DELAY: Duration = Duration::from_secs(1);
+/// Maximum number of bytes of a server's log that are searched for a snapshot transfer.
+const MAX_LOG_BYTES: u64 = 4 << 20;
+
+/// The absence of a follower.
+pub struct Absence<'a> {
+    pub design: &'a Design,
+    pub seconds: f64,
+    pub seed: u64,
+    /// The number of the round, from 1.
+    pub round: u32,
+    /// Maximum time to catch up.
+    pub limit: Duration,
+}
+
+impl Restarts {
+    /// Returns the time from the follower's start until it has caught up, and whether it needed a snapshot, if that is known.
+    pub async fn catch_up(
+        &self,
+        checked: &ValidatedTest,
+        absence: &Absence<'_>,
+        progress: &Progress,
+    ) -> Result<(Measurement, Option<bool>)> {
+        let (system, environment) = (checked.system.as_ref(), self.environment().clone());
+        self.settle(checked).await;
+        let leader = self
+            .leader(system)
+            .await
+            .ok_or_else(|| Failure::harness("no server responds"))?
+            .0;
+        let follower = environment
+            .nodes()
+            .iter()
+            .rfind(|node| *node.id() != leader);
+        let follower = follower.ok_or_else(|| Failure::usage("--after lag needs a follower"))?;
+        servers::kill(system, follower.as_ref(), KILL_TIMEOUT).await?;
+        // Checkpoints depend on the number of writes, so the absence is replayed at full speed.
+        let count = (absence.seconds * absence.design.writes_per_s) as u64;
+        let writes = overwrites(checked, count, absence.seed);
+        let load = self.send(system, &writes, Duration::from_secs_f64(absence.seconds));
+        let maintenance = Maintenance::new(system, &checked.spec, progress)
+            .with_max_period(super::tail::MAX_MAINTENANCE_PERIOD);
+        maintenance
+            .run_during(|| nominal_time(&writes, absence.design), load)
+            .await?;
+        self.await_idle(checked).await;
+        let index = self
+            .leader(system)
+            .await
+            .and_then(|(_, status)| status.applied);
+        let marker = match index {
+            Some(_) => None,
+            None => Some(self.write_marker(system, &leader, absence).await?),
+        };
+
+        self.prepare_disk(follower, PageCache::Cold).await?;
+        let mut logs = Vec::new();
+        for log in servers::require(system)?.processes().logs(follower.id()) {
+            logs.push((follower.bytes(&log).await.unwrap_or(0), log));
+        }
+        let start = Instant::now();
+        servers::require(system)?.start(follower.id()).await?;
+        let catching_up = async {
+            if let Some(index) = index {
+                applied(system, follower.id(), index).await;
+            } else if let Some(marker) = &marker {
+                marker.await_on(follower.id()).await;
+            }
+        };
+        let caught_up = timeout(absence.limit, catching_up).await;
+        let seconds = start.elapsed().as_secs_f64();
+        let waited = caught_up.map_or(Measurement::AtLeast(seconds), |()| {
+            Measurement::Measured(seconds)
+        });
+
+        sleep(COUNTER_DELAY).await;
+        let installed = status(system, follower.id())
+            .await
+            .and_then(|status| status.snapshots_installed);
+        let patterns = system
+            .snapshots()
+            .map(|snapshots| snapshots.rules().installed);
+        let mut text = String::new();
+        for (offset, log) in &logs {
+            let added = follower.read(log, Some(*offset), MAX_LOG_BYTES).await;
+            text += &String::from_utf8_lossy(&added.unwrap_or_default());
+        }
+        let logged = patterns
+            .filter(|patterns| !patterns.is_empty())
+            .map(|patterns| patterns.iter().any(|pattern| text.contains(pattern)));
+
+        Ok((waited, installed.map(|count| count > 0).or(logged)))
+    }
+
+    /// Writes the marker by which the catch-up of a store without a log index is seen.
+    async fn write_marker<'a>(
+        &self,
+        system: &'a dyn System,
+        leader: &NodeId,
+        absence: &Absence<'_>,
+    ) -> Result<Marker<'a>> {
+        let requests = Requests::choose(|op| system.supports(op), &[]);
+        let marker = requests
+            .and_then(|requests| Marker::new(system, requests, absence.round, POLL_INTERVAL));
+        let marker = marker.ok_or_else(|| {
+            Failure::usage(format!(
+                "--after lag cannot tell when a follower of {} has caught up. Add `applied` under `server.status.reports`, or \
+                 `local-reads` (docs/description.md)",
+                system.name()
+            ))
+        })?;
+        let written = timeout(absence.limit, marker.write(std::slice::from_ref(leader))).await;
+        written.map_err(|_| Failure::harness(format!("{leader} accepts no writes")))?;
+        Ok(marker)
+    }
+}

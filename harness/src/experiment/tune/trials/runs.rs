@@ -1,0 +1,173 @@
+//! The cells of a tuning that are measured or checked in runs of the whole cluster.
+
+use super::Trials;
+use crate::exit::Result;
+use crate::experiment::checked_run::schedule::{DOWN, QUIET};
+use crate::experiment::checked_run::{CellPlan, CellPlanner, Pace, Runs, SharedSetup};
+use crate::experiment::queue::Task;
+use crate::spec::{Size, Span};
+use results::experiment::{BASELINE, Cell, Check, Experiment, Fault, Method, Metric, Trial};
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+use systems::System;
+
+const WARM_UP: Duration = Duration::from_millis(700);
+/// The warm-up of a slow store has time for this multiple of the operations that a verdict needs.
+const MIN_OPS_MARGIN: f64 = 1.5;
+/// The longest wait for the latencies to return to their level after a recovery. A busy machine would always use up a sweep's.
+const MAX_GAP: Duration = Duration::from_millis(1_200);
+/// The range of the pauses between faults: if the age of the log does not matter to the RTO, and if it does.
+const SPREADS: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(5));
+const UNDECLARED_LOSS: &str = "the store loses acknowledged writes in such a crash, and its description does not say which it may lose";
+
+impl Trials<'_> {
+    pub(super) async fn checked_run(
+        &mut self,
+        experiment: &Experiment,
+        tasks: &[Task],
+        until: Option<Instant>,
+    ) -> Result<Option<Vec<Trial>>> {
+        let (mut plans, mut excused) = (Vec::new(), Vec::new());
+        let pace = self.pace(experiment);
+        for cell in experiment
+            .cells
+            .iter()
+            .filter(|cell| cell.method != Method::Crash)
+        {
+            let Some(task) = tasks.iter().find(|task| task.cell == cell.number) else {
+                continue;
+            };
+            if self.has_undeclared_loss(experiment, cell)? {
+                let check = Some(Check {
+                    reason: UNDECLARED_LOSS.into(),
+                    ..Check::default()
+                });
+                excused.push(Trial {
+                    check,
+                    ..Trial::new(cell.number, task.number)
+                });
+            } else {
+                plans.push(self.cell_plan(&pace, experiment, cell)?);
+            }
+        }
+        if !excused.is_empty() {
+            return Ok(Some(excused));
+        }
+        // The first round shows every variant. The others share a run, so that the state is loaded only once more.
+        let tasks = Vec::from_iter(
+            tasks
+                .iter()
+                .copied()
+                .filter(|task| tasks[0].number > 1 || task.number == 1),
+        );
+        let mut runs = Runs {
+            session: self.session,
+            pace: &pace,
+            plans: &plans,
+            executor: &mut self.executor,
+        };
+        runs.next(experiment, &tasks, until).await
+    }
+
+    /// Returns whether a check would only repeat a loss that the report gives as the RPO.
+    fn has_undeclared_loss(&self, experiment: &Experiment, cell: &Cell) -> Result<bool> {
+        let crashes = experiment.cells.iter().filter(|other| {
+            (other.variant, other.fault, other.method) == (cell.variant, cell.fault, Method::Crash)
+        });
+        let mut losses = crashes
+            .flat_map(|crash| experiment.trials_of(crash.number))
+            .filter_map(|trial| trial.value(Metric::Rpo));
+        if !losses.any(|seconds| seconds > 0.0) {
+            return Ok(false);
+        }
+        Ok(!declares_losses(
+            self.checked(cell.variant)?.system.as_ref(),
+        ))
+    }
+
+    fn pace(&self, experiment: &Experiment) -> Pace {
+        let times_restarts = |cell: &Cell| {
+            cell.method == Method::Run
+                && cell.fault.restarts()
+                && experiment.judged.contains(&cell.fault)
+        };
+        // A slow store serves few operations before its fault, and its clients need longer to come back.
+        let base = &self.engine.base;
+        let scale = base.fault_time_scale.unwrap_or(1);
+        let mut warm_up = WARM_UP;
+        if scale > 1 && base.rate > 0 {
+            let enough_s = MIN_OPS_MARGIN * base.min_ops as f64 / base.rate as f64;
+            warm_up = warm_up.max(Duration::from_secs_f64(enough_s));
+        }
+        Pace {
+            name: "tune".into(),
+            warmup: Span(warm_up),
+            gap: Span(MAX_GAP * scale),
+            spread: Span(if experiment.cells.iter().any(times_restarts) {
+                SPREADS.1
+            } else {
+                SPREADS.0
+            }),
+            control_time: Span(
+                Duration::from_secs_f64(self.plan.design.trial_s / 2.0).max(WARM_UP),
+            ),
+            down: Span(DOWN),
+            is_shared: true,
+            write_per_s: Some(self.plan.design.run_writes_per_s),
+        }
+    }
+
+    fn cell_plan(&self, pace: &Pace, experiment: &Experiment, cell: &Cell) -> Result<CellPlan> {
+        let current = self.checked(BASELINE)?;
+        let mut base = self.engine.base.clone();
+        (base.prefill, base.bulk_writes) = (Size(cell.state_bytes), true);
+        base.quiet_period.0 = base.quiet_period.0.min(QUIET);
+        if let Some(background) = &mut base.background {
+            background.rate = (self.plan.design.run_writes_per_s as u64).max(1);
+        }
+        crate::run::load::prefill::remove_unsupported(&mut base, current.system.as_ref());
+        // A crash trial times the return of a follower that was killed.
+        let fault = if (cell.fault, cell.method) == (Fault::Lag, Method::Check) {
+            Fault::KillFollower
+        } else {
+            cell.fault
+        };
+        let planner = CellPlanner {
+            pace,
+            base: &base,
+            system: current.system.as_ref(),
+            binary: &self.engine.binary,
+        };
+        let mut plan = planner.plan(
+            cell.number,
+            fault,
+            &experiment.variants[cell.variant].settings,
+            &BTreeMap::new(),
+        )?;
+        plan.wanted = cell.wanted;
+        // A loss would be a violation here, and the crash trials have seen none, so power losses can follow each other in one run.
+        let checked = self.checked(cell.variant)?;
+        if fault == Fault::PowerLoss
+            && cell.method == Method::Check
+            && !declares_losses(checked.system.as_ref())
+        {
+            plan.common = SharedSetup::new(&plan.spec, Fault::KillAll, checked.system.as_ref());
+        }
+        if let Some(common) = &mut plan.common {
+            common.joins_rounds = true;
+            // Simulated disks would slow down the catch-ups of a run that has a power loss too.
+            if cell.method == Method::Check || fault.may_lose() {
+                common.separate();
+            }
+        }
+        Ok(plan)
+    }
+}
+
+/// Returns whether the settings of a store say what it may lose in a crash.
+fn declares_losses(system: &dyn System) -> bool {
+    let has_permitted_losses = system
+        .storage()
+        .is_some_and(|storage| !storage.permitted_losses().is_empty());
+    system.guarantees().durability.is_some() || has_permitted_losses
+}
