@@ -10,8 +10,6 @@ pub const VALID: u8 = 0;
 pub const INVALID: u8 = 1;
 /// Something that was asked for did not run, or was not decided.
 pub const UNKNOWN: u8 = 2;
-/// A stated threshold was missed.
-pub const THRESHOLD: u8 = 3;
 /// The command line, the spec or an input file is wrong.
 pub const USAGE: u8 = 254;
 /// The harness itself failed.

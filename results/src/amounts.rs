@@ -80,7 +80,7 @@ pub fn two_digits(number: f64) -> u64 {
 }
 
 /// Formats an interval for the scale and for tables.
-pub fn format_interval(interval: Interval) -> String {
+pub(crate) fn format_interval(interval: Interval) -> String {
     match interval {
         Interval::Entries(entries) => count(entries),
         Interval::Bytes(bytes) => size(bytes),

@@ -36,7 +36,7 @@ pub use report::{explanation, junit, plots, table, web};
 /// Comparisons of two sets of runs.
 pub mod compare {
     pub use crate::analysis::compare::*;
-    pub use crate::report::compare::{document, document_with, page, text};
+    pub use crate::report::compare::document;
 }
 
 /// Experiments, which tunings, sweeps and comparisons of stores run.
@@ -60,9 +60,7 @@ pub mod explore {
 pub mod suite {
     pub use crate::analysis::suite::*;
     pub use crate::records::suite::*;
-    pub use crate::report::suite::{
-        Links, annotations, document, document_with, junit, markdown, overview, page, table,
-    };
+    pub use crate::report::suite::{Links, annotations, document, junit, overview, plan};
 }
 
 #[cfg(test)]

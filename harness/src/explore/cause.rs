@@ -113,7 +113,7 @@ fn built_in(name: &str) -> Option<&'static Scenario> {
     Scenario::built_in().find(|scenario| scenario.name() == name)
 }
 
-/// Returns the released field `messages`.
+/// Returns the `messages` of a known finding: its kinds, each crash with its first error.
 fn messages(seen: &Observation) -> Vec<String> {
     let messages = seen.kinds.iter().map(|kind| match seen.errors.first() {
         Some(error) if kinds::is_crash(kind) => format!("{kind}: {error}"),

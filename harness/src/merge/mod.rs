@@ -15,14 +15,7 @@ use results::explore;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The kind of campaign to merge.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
-    Suite,
-    Sweep,
-}
-
-/// Like [`Kind`], but includes explorations. Adding a variant to `Kind` would be a breaking change.
+/// The kind of series to merge.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PartKind {
     SuiteRun,
@@ -30,18 +23,8 @@ pub(crate) enum PartKind {
     Exploration,
 }
 
-/// Returns the newest suite run or sweep in or below each of these directories. All must be of the same kind.
-pub fn parts(directories: &[PathBuf]) -> Result<(Kind, Vec<PathBuf>)> {
-    match newest_parts(directories)? {
-        (PartKind::SuiteRun, parts) => Ok((Kind::Suite, parts)),
-        (PartKind::Sweep, parts) => Ok((Kind::Sweep, parts)),
-        (PartKind::Exploration, parts) => {
-            Err("this is an exploration, not a suite run or a sweep").usage_at(&parts[0])
-        }
-    }
-}
-
-/// Like [`parts`], but also accepts explorations. An exploration within a suite run counts as part of that suite run.
+/// Returns the newest series in or below each of these directories. All must be of the same kind.
+/// An exploration within a suite run counts as part of that suite run.
 pub(crate) fn newest_parts(directories: &[PathBuf]) -> Result<(PartKind, Vec<PathBuf>)> {
     if let Some(only) = enclosing_suite_run(directories) {
         return Ok((PartKind::SuiteRun, vec![only]));

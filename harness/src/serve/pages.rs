@@ -320,9 +320,7 @@ fn suite_runs_page(site: &Shared, Query(fields): Fields) -> PageResult {
     let findings = newest
         .map(|id| findings(&site.store, &id))
         .unwrap_or_default();
-    html_response(web::suite_runs::render_with(
-        &suites, suite, &all, &findings,
-    ))
+    html_response(web::suite_runs::render(&suites, suite, &all, &findings))
 }
 
 fn all_collections(site: &Shared, (): ()) -> PageResult {
@@ -342,7 +340,7 @@ fn one_collection(site: &Shared, Path(id): Path<String>) -> PageResult {
     let one = collection(site, &id, &found);
     html_response(match (&one.night, id.split().0) {
         (None, _) | (_, "") => entry(site, &id, one).page(),
-        (Some(suite_run), suite) => web::suite_runs::one_with(
+        (Some(suite_run), suite) => web::suite_runs::one(
             suite,
             suite_run,
             &findings(&site.store, &id),

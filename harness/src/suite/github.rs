@@ -2,21 +2,14 @@
 
 use crate::exit::{At as _, Result};
 use results::explore::FindingStatus;
-use results::report::Document;
 use results::report::document::cited;
-use results::suite::{Links, Summary, annotations};
+use results::suite::{Links, Summary};
 use std::io::Write;
 use std::path::Path;
 
-/// Reports the results if the environment indicates a GitHub Actions build. Workflow commands go to standard error,
-/// which GitHub also reads, because standard output is reserved for results.
-pub fn report(summary: &Summary, document: &Document) -> Result<()> {
-    emit(&annotations::render(summary), &document.markdown())
-}
-
 /// Returns the summary of a job. A relative link leads nowhere on GitHub, so it links to the job's artifacts instead.
 pub(super) fn summary(summary: &Summary, findings: &[FindingStatus]) -> String {
-    let mut document = results::suite::document_with(summary, None, findings, Links::Nowhere);
+    let mut document = results::suite::document(summary, None, findings, Links::Nowhere);
     let variables = ["GITHUB_SERVER_URL", "GITHUB_REPOSITORY", "GITHUB_RUN_ID"];
     if let [Ok(server), Ok(repository), Ok(run)] = variables.map(std::env::var) {
         let address = format!("{server}/{repository}/actions/runs/{run}#artifacts");

@@ -68,8 +68,7 @@ impl Copies {
 
 /// Writes the HTML and Markdown reports of a suite run.
 fn write_pages(suite_run: &SuiteRunDir, summary: &Summary, trends: &[Trend]) -> Result<Document> {
-    let mut rendered =
-        suite::document_with(summary, Some(trends), &suite_run.findings()?, Links::Night);
+    let mut rendered = suite::document(summary, Some(trends), &suite_run.findings()?, Links::Night);
     rendered.facts = rendered
         .facts
         .with("directory", code(suite_run.path().display()));
@@ -84,10 +83,7 @@ pub fn write_reports(
     summary: &Summary,
     trends: &[Trend],
 ) -> Result<Document> {
-    suite_run.write(
-        "junit.xml",
-        &junit::render_with(summary, &suite_run.findings()?),
-    )?;
+    suite_run.write("junit.xml", &junit::render(summary, &suite_run.findings()?))?;
     let rendered = write_pages(suite_run, summary, trends)?;
     // Write this last, so that a reader who sees it marked as finished also finds the other reports.
     suite_run.write_results(summary)?;
@@ -174,11 +170,11 @@ pub(crate) fn deliver(
             .map_or(text.clone(), |export| export.portable(&text))
     };
     if let Some(path) = junit_file {
-        let report = portable(junit::render_with(summary, &findings));
+        let report = portable(junit::render(summary, &findings));
         fs::write(path, &*text::secrets::redact(&report)).usage_at(path)?;
     }
     super::github::emit(
-        &portable(annotations::render_with(summary, &findings)),
+        &portable(annotations::render(summary, &findings)),
         &portable(super::github::summary(summary, &findings)),
     )
 }
@@ -188,7 +184,7 @@ pub fn write_index(suite_dir: &Path) -> Result<()> {
     let name = suite_dir.file_name().unwrap_or_default().to_string_lossy();
     let suite_runs = latest_suite_runs(suite_dir)?;
     let findings = latest_findings(suite_dir, &suite_runs);
-    let page = overview::document_with(&name, &suite_runs, &findings, Links::Suite).html();
+    let page = overview::document(&name, &suite_runs, &findings, Links::Suite).html();
     Ok(replace(&suite_dir.join(INDEX), page.as_bytes())?)
 }
 

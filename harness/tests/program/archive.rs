@@ -4,6 +4,12 @@ use crate::runs::cluster_permit;
 use crate::sandbox::Sandbox;
 use crate::tools::skip;
 use checker::store::BLOCK;
+use std::collections::BTreeMap;
+use std::io::{Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::process::{Child, Command, Stdio};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 use strata::api::Scan;
 use strata::archive::restore::{
     ClusterSelector, RestoreTarget, clusters, inventories, newest_snapshot, restore,
@@ -17,12 +23,6 @@ use strata::offline::Point;
 use strata::shards::data_dir;
 use strata::store::open_shards_as;
 use strata::types::{ServerId, ShardId};
-use std::collections::BTreeMap;
-use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
-use std::process::{Child, Command, Stdio};
-use std::sync::Arc;
-use std::time::{Duration, Instant};
 use workloads::keys::TRANSFERS;
 
 /// The default number of accounts and total balance of the workload `transfers`.

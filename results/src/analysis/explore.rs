@@ -229,12 +229,12 @@ impl Summary {
     }
 
     /// Returns the sites at which something can be injected.
-    pub fn injectable(&self) -> impl Iterator<Item = &SiteCoverage> {
+    pub(crate) fn injectable(&self) -> impl Iterator<Item = &SiteCoverage> {
         self.sites.iter().filter(|site| !site.actions.is_empty())
     }
 
     /// Returns the number of sites at which one of the chosen actions was tried.
-    pub fn sites_tried(&self, is_chosen: impl Fn(&str) -> bool) -> usize {
+    pub(crate) fn sites_tried(&self, is_chosen: impl Fn(&str) -> bool) -> usize {
         let is_tried = |site: &&SiteCoverage| {
             site.actions
                 .iter()
@@ -338,7 +338,7 @@ impl Summary {
     }
 
     /// Returns the rate of injections during the rounds, or `None` if there was none.
-    pub fn injections_per_minute(&self) -> Option<f64> {
+    pub(crate) fn injections_per_minute(&self) -> Option<f64> {
         let shares = self
             .rounds
             .iter()

@@ -192,7 +192,7 @@ pub fn reading(reading: Reading, unit: Unit) -> String {
 }
 
 /// Formats a reading of the named metric for use in a sentence.
-pub fn format_in_sentence(reading: Reading, metric: &str) -> String {
+pub(crate) fn format_in_sentence(reading: Reading, metric: &str) -> String {
     let known = match Metric::by_name(metric) {
         Some(metric) => value(reading.known(), metric.unit),
         None => reading.known().to_string(),

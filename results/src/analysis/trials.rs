@@ -2,8 +2,7 @@
 //!
 //! Trials run in *rounds*. A round runs each variant once, with the same [`seed`] and in a random [`order`], so that
 //! changes in the machine's performance affect all variants equally (Abedi and Brecht, ICPE 2017). Comparing two
-//! variants within each round gives an [`Effect`]. Rounds continue until the effect [is settled](Effect::is_settled) or
-//! the time is up.
+//! variants within each round gives an [`Effect`].
 
 use crate::analysis::statistics::random::Random;
 use crate::analysis::statistics::{mean, student, variance};
@@ -11,14 +10,12 @@ use serde::{Deserialize, Serialize};
 
 /// Confidence level of an effect's interval. It exceeds the usual 95 % because a report has several effects, and they
 /// are tested repeatedly.
-pub const CONFIDENCE: f64 = 0.99;
+pub(crate) const CONFIDENCE: f64 = 0.99;
 /// Minimum number of pairs to estimate an effect. Settling one takes at least [`SUFFICIENT_PAIRS`].
 pub const MIN_PAIRS: usize = 3;
 pub const SUFFICIENT_PAIRS: usize = 8;
 /// A difference below this fraction of the metric is negligible, even if it is statistically significant.
 const NEGLIGIBLE: f64 = 0.05;
-/// A difference is precise enough if the half-width of its interval is at most this fraction of it.
-const PRECISE: f64 = 0.15;
 
 /// Returns the seed of all trials of a round, which is short enough to type.
 pub fn seed(campaign: u64, round: u32) -> u64 {
@@ -118,7 +115,7 @@ impl Effect {
     }
 
     /// Returns the largest absolute difference within the interval.
-    pub fn at_most(&self) -> f64 {
+    pub(crate) fn at_most(&self) -> f64 {
         self.low.abs().max(self.high.abs())
     }
 
@@ -126,16 +123,6 @@ impl Effect {
     pub fn range(&self, amount: impl Fn(f64) -> String) -> String {
         let smallest = self.low.abs().min(self.high.abs());
         format!("{} to {}", amount(smallest), amount(self.at_most()))
-    }
-
-    /// Returns whether further rounds would add no useful information.
-    pub fn is_settled(&self) -> bool {
-        self.pairs >= SUFFICIENT_PAIRS
-            && match self.finding {
-                Finding::Differs => self.high - self.difference <= PRECISE * self.difference.abs(),
-                Finding::Negligible => true,
-                Finding::NotShown => false,
-            }
     }
 }
 

@@ -34,7 +34,7 @@ pub struct PermittedLosses {
 pub type Bounds = BTreeMap<String, bool>;
 
 /// Combines the bounds of several faults or runs. One that any of them has tested counts as tested.
-pub fn merge_bounds<'a>(all: impl IntoIterator<Item = (&'a String, &'a bool)>) -> Bounds {
+pub(crate) fn merge_bounds<'a>(all: impl IntoIterator<Item = (&'a String, &'a bool)>) -> Bounds {
     let mut merged = Bounds::new();
     for (bound, is_tested) in all {
         *merged.entry(bound.clone()).or_default() |= is_tested;

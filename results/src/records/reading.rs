@@ -21,7 +21,7 @@ impl Reading {
     }
 
     /// Creates a reading from its stored form, in which the exact value and the lower bound are separate fields.
-    pub fn from_parts(exactly: Option<f64>, at_least: Option<f64>) -> Option<Self> {
+    pub(crate) fn from_parts(exactly: Option<f64>, at_least: Option<f64>) -> Option<Self> {
         let exactly = exactly.map(Reading::Exactly);
         exactly.or(at_least.map(Reading::AtLeast))
     }
@@ -41,13 +41,8 @@ impl Reading {
         }
     }
 
-    pub fn is_exact(self) -> bool {
+    pub(crate) fn is_exact(self) -> bool {
         self.exact().is_some()
-    }
-
-    /// Returns whether the value is certainly at most `limit`.
-    pub fn is_within(self, limit: f64) -> bool {
-        self.exact().is_some_and(|value| value <= limit)
     }
 
     /// Returns whether the value is certainly greater than `other`.

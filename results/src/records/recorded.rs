@@ -267,7 +267,7 @@ pub struct Method {
 
 impl Marks {
     /// Infers the marks from the records of a run that ended before they were stored. The whole history counts as load.
-    pub fn infer(history: &History, faults: &[FaultRecord]) -> Self {
+    pub(crate) fn infer(history: &History, faults: &[FaultRecord]) -> Self {
         let times = || history.events.iter().map(|event| event.time);
         let load_end = times().max().unwrap_or_default();
         let end = faults
@@ -286,7 +286,7 @@ impl Marks {
 
 impl Recorded {
     /// Returns the samples in which a node's server responded.
-    pub fn status_of(&self, node: &str) -> impl DoubleEndedIterator<Item = &Sample> + Clone {
+    pub(crate) fn status_of(&self, node: &str) -> impl DoubleEndedIterator<Item = &Sample> + Clone {
         let samples = self.samples.iter();
         samples.filter(move |sample| sample.up && sample.node == node)
     }

@@ -15,7 +15,7 @@ impl Status {
     }
 
     /// Returns the badge of a page, which is also the first word in a terminal.
-    pub fn badge(self) -> (Tone, String) {
+    pub(crate) fn badge(self) -> (Tone, String) {
         (self.tone(), self.to_string())
     }
 }

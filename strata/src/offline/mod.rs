@@ -7,7 +7,7 @@ mod restore;
 mod tests;
 mod verify;
 
-pub use restore::{Point, Restored, create_from_state, restore, restore_dir};
+pub use restore::{Point, Restored, restore, restore_dir};
 pub(crate) use restore::{ensure_empty, next_lineage};
 pub use verify::{Finding, verify};
 

@@ -309,29 +309,6 @@ pub(crate) fn next_lineage(lineage: Lineage, index: Index, term: Term) -> Lineag
     Lineage(hash << 2 | 2)
 }
 
-/// Creates a data directory that starts a new history with the given state. Used for states that are too large to write
-/// through clients.
-pub fn create_from_state(
-    into: Arc<dyn Disk>,
-    machine: Machine,
-    voters: Membership,
-) -> Result<Restored, OfflineError> {
-    ensure_empty(into.as_ref())?;
-    let index = machine.applied();
-    let meta = SnapshotMeta {
-        index,
-        term: 1,
-        members: voters,
-    };
-    let rebuilt = Rebuilt {
-        machine,
-        meta,
-        lineage: next_lineage(Lineage::default(), index, 1),
-        checkpoint: index,
-    };
-    write_all(into, &Layout::default(), vec![rebuilt])
-}
-
 fn write_all(
     into: Arc<dyn Disk>,
     layout: &Layout,

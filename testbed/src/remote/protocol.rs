@@ -32,8 +32,7 @@ pub struct Request {
     pub ask: AgentCommand,
 }
 
-/// Any line that a controller sends. Adding a variant to the public [`AgentCommand`] would be a breaking change, so new
-/// kinds of request are added here.
+/// Any line that a controller sends.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum AnyRequest {

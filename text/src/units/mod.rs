@@ -59,11 +59,6 @@ pub fn bytes_in(unit: &str) -> Option<u64> {
     factor(&SIZES, unit)
 }
 
-/// Returns the number of microseconds in a time unit, unless it is shorter than one.
-pub fn microseconds_in(unit: &str) -> Option<u64> {
-    Some(factor(&TIMES, unit)? / 1_000).filter(|micros| *micros > 0)
-}
-
 /// Parses a size, such as `64MiB`, `1.5GiB` or `50 GB`, as a number of bytes. Only `0` needs no unit.
 pub fn size(text: &str) -> Option<u64> {
     match number_and_unit(text) {

@@ -45,14 +45,6 @@ impl Axis {
         self.multiples(round_step(self.values.1 - self.values.0, parts))
     }
 
-    /// Like [`steps`](Self::steps), but the ticks are round numbers of KiB, MiB and so on.
-    pub fn steps_of_bytes(&self, parts: u32) -> Vec<f64> {
-        let max_value = self.values.1;
-        let unit = 1024f64.powf(max_value.max(1.0).log(1024.0).floor());
-        let step = round_step(max_value / unit, parts) * unit;
-        self.multiples(if unit > 1.0 { step } else { step.max(1.0) })
-    }
-
     fn multiples(&self, step: f64) -> Vec<f64> {
         let (from, to) = self.values;
         // Compute 3 / 5 rather than 3 * 0.2, which is 0.6000000000000001.
@@ -109,16 +101,6 @@ mod tests {
         assert_eq!(round_step(7.0, 10), 1.0);
         let short = Axis::new((0.5, 1.5), (0, 100));
         assert_eq!(short.steps(6), [0.6, 0.8, 1.0, 1.2, 1.4]);
-    }
-
-    #[test]
-    fn steps_of_bytes_are_round_in_their_unit() {
-        const MIB: f64 = 1024.0 * 1024.0;
-        let second = |max_value| Axis::new((0.0, max_value), (100, 0)).steps_of_bytes(4)[1];
-        assert_eq!(second(180.0 * MIB), 50.0 * MIB);
-        assert_eq!(second(3.1 * MIB), 1.0 * MIB);
-        assert_eq!(second(900.0), 500.0);
-        assert_eq!(second(2.0), 1.0);
     }
 
     #[test]

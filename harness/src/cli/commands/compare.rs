@@ -292,7 +292,7 @@ pub(super) fn rewrite(directory: &Path) -> Result<Option<(results::report::Docum
         .header()
         .map_err(Failure::usage)?
         .comparison_with_context(&store, true, None)?;
-    let document = compare::document_with(&comparison, &context);
+    let document = compare::document(&comparison, &context);
     store.write("compare.md", &document.markdown())?;
     store.write("compare.html", &document.html())?;
     Ok(Some((document, directory.join("compare.html"))))
@@ -323,7 +323,7 @@ fn deliver(
     {
         std::fs::write(&path, serde_json::to_string_pretty(&json)?).usage_at(&path)?;
     }
-    let report = compare::document_with(comparison, context);
+    let report = compare::document(comparison, context);
     super::print_result(&report, &json, (args.output, &pages), pages.html.as_deref())
 }
 

@@ -45,7 +45,7 @@ pub fn run(args: &Heal) -> Result<u8> {
 fn machines(name: &str, kind: EnvironmentKind, args: &Heal) -> Result<u8> {
     doctor::choose(kind).map_err(Failure::usage)?;
     let listed = machines::list(name, args.inventory.as_deref(), &|line| eprintln!("{line}"))?;
-    let healed = session::runtime()?.block_on(machines::heal_machines(listed));
+    let healed = session::runtime()?.block_on(machines::heal(listed));
     let clean = healed.iter().all(|(_, outcome)| match outcome {
         Ok(agent_report) => agent_report
             .as_deref()

@@ -13,7 +13,7 @@ use crate::suite::spec::{Overrides, Resolution};
 use crate::suite::{self, Copies, TestSuite};
 use clap::Args;
 use results::suite::store::{Corpus, History, SuiteDir, SuiteRunDir, peek};
-use results::suite::{FailingSeed, Links, Plan, RunOutcome, overview, table};
+use results::suite::{FailingSeed, Links, Plan, RunOutcome, overview};
 use results::{Program, run_dir};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -162,7 +162,7 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
         let directory = SuiteDir::path_of(&args.store.runs, &suite.name);
         let all = suite::latest_suite_runs(&directory)?;
         let findings = suite::latest_findings(&directory, &all);
-        let report_document = overview::document_with(&suite.name, &all, &findings, Links::Nowhere);
+        let report_document = overview::document(&suite.name, &all, &findings, Links::Nowhere);
         super::print_result(&report_document, &all, (args.output, &args.pages), None)?;
         return Ok(exit::VALID);
     }
@@ -357,7 +357,7 @@ fn print_plan(args: &SuiteArgs, suite: &TestSuite) -> Result<u8> {
     let mut plan = runner::plan_runs(suite, plan_seed, &failing, &history)?;
     plan.budget_s = args.time.map(|time| time.0.as_secs());
     args.output.print(&plan, || {
-        print!("{}", table::plan(&plan));
+        print!("{}", results::suite::plan(&plan));
         let runs = |test: &results::suite::Test| test.seeds.len() + test.corpus.len();
         let tests = plan.tests.iter();
         let all: f64 = tests.map(|test| runs(test) as f64 * test.takes_s).sum();

@@ -50,18 +50,8 @@ impl Events {
 
 impl OnlineCheckers {
     /// Starts the checkers that support online checking, or returns `None` if none does. `violated` is set to true when
-    /// one of them proves a violation.
-    pub fn start(
-        checkers: &[Box<dyn Checker>],
-        budget: Budget,
-        progress: Progress,
-        violated: watch::Sender<bool>,
-    ) -> std::io::Result<Option<Self>> {
-        Self::start_unless(checkers, budget, progress, violated, || false)
-    }
-
-    /// Like [`start`](Self::start), but reports no violation for which `may_be_excused` returns true.
-    pub(crate) fn start_unless(
+    /// one of them proves a violation, unless `may_be_excused` returns true for it.
+    pub(crate) fn start(
         checkers: &[Box<dyn Checker>],
         budget: Budget,
         progress: Progress,
@@ -170,9 +160,10 @@ mod tests {
         let checkers = checker::checkers_for("cas-register").unwrap();
         let (violated, violation) = watch::channel(false);
         let progress = Progress::new(true);
-        let online = OnlineCheckers::start(&checkers, Budget::default(), progress, violated)
-            .unwrap()
-            .unwrap();
+        let online =
+            OnlineCheckers::start(&checkers, Budget::default(), progress, violated, || false)
+                .unwrap()
+                .unwrap();
         let sender_handle = online.events();
         for event in events(read) {
             assert!(sender_handle.send(&event));

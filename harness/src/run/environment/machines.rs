@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use testbed::Environment;
 use testbed::doctor::EnvironmentKind;
-use testbed::remote::inventory::{self, Home, Login, Machine};
+use testbed::remote::inventory::{self, Home, Machine};
 use testbed::remote::requirements::Requirements;
 
 /// Validates the inventory and the presence of the agent without contacting any machine.
@@ -96,14 +96,6 @@ fn select(name: &str, spec: &TestSpec, note: &dyn Fn(&str)) -> Result<Vec<Machin
 }
 
 /// Returns all machines of `ssh` or `vagrant`. `note` receives progress messages for slow steps.
-pub fn all(name: &str, inventory: Option<&Path>, note: &dyn Fn(&str)) -> Result<Vec<Login>> {
-    Ok(list(name, inventory, note)?
-        .into_iter()
-        .map(|machine| machine.login)
-        .collect())
-}
-
-/// Like [`all`], with the routes to the machines.
 pub(crate) fn list(
     name: &str,
     inventory: Option<&Path>,
@@ -183,13 +175,7 @@ pub(crate) async fn connect(
 }
 
 /// Cleans up what runs left on the machines, and returns each machine's label and report.
-pub async fn heal(logins: Vec<Login>) -> Vec<(String, testbed::Result<Option<String>>)> {
-    heal_machines(logins.into_iter().map(Machine::from).collect()).await
-}
-
-pub(crate) async fn heal_machines(
-    machines: Vec<Machine>,
-) -> Vec<(String, testbed::Result<Option<String>>)> {
+pub(crate) async fn heal(machines: Vec<Machine>) -> Vec<(String, testbed::Result<Option<String>>)> {
     let healing = machines.into_iter().map(|machine| async move {
         let node = format!("{} ({})", machine.login.node, machine.login.host);
         (node, testbed::ssh::heal(machine).await)

@@ -688,7 +688,7 @@ fn online(
         spec.check_budget()
     };
     let may_be_excused = move || losses.as_ref().is_some_and(|watch| watch.may_have_lost());
-    OnlineCheckers::start_unless(
+    OnlineCheckers::start(
         &checkers,
         budget,
         progress.clone(),

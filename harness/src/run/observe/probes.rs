@@ -40,13 +40,8 @@ pub struct Prober {
 }
 
 impl Prober {
-    /// Sends probes until `stop`, and then waits for those in flight.
-    pub async fn run(self, stop: watch::Receiver<bool>) {
-        self.run_unless(Arc::new(|| false), stop).await;
-    }
-
-    /// Like [`Self::run`], but skips the probes that are due while `is_paused` holds.
-    pub(crate) async fn run_unless(self, is_paused: IsPaused, stop: watch::Receiver<bool>) {
+    /// Sends probes until `stop`, and then waits for those in flight. It skips the probes that are due while `is_paused` holds.
+    pub(crate) async fn run(self, is_paused: IsPaused, stop: watch::Receiver<bool>) {
         let mut tasks = tokio::task::JoinSet::new();
         for position in 0..self.nodes.len() {
             tasks.spawn(

@@ -54,29 +54,8 @@ fn time_of_response(sent: u64, received: u64, interval: Duration) -> u64 {
     }
 }
 
-/// Samples every node at the interval `every` until `stop`.
-pub async fn run(
-    system: Arc<dyn System>,
-    nodes: Vec<Arc<dyn Node>>,
-    clock: Clock,
-    every: Duration,
-    observations: mpsc::UnboundedSender<Observation>,
-    stop: watch::Receiver<bool>,
-) {
-    run_beside(
-        Arc::default(),
-        system,
-        nodes,
-        clock,
-        every,
-        observations,
-        stop,
-    )
-    .await;
-}
-
-/// Like [`run`], but observes less while a scenario keeps the cluster silent.
-pub(crate) async fn run_beside(
+/// Samples every node at the interval `every` until `stop`. It observes less while a scenario keeps the cluster silent.
+pub(crate) async fn run(
     load: Arc<LoadControl>,
     system: Arc<dyn System>,
     nodes: Vec<Arc<dyn Node>>,

@@ -45,11 +45,7 @@ impl Watchers {
             };
             let control = prepared.load_control();
             let is_paused = move || control.as_ref().is_some_and(|control| control.is_silent());
-            tasks.spawn(
-                prober
-                    .run_unless(Arc::new(is_paused), stopped.clone())
-                    .boxed(),
-            );
+            tasks.spawn(prober.run(Arc::new(is_paused), stopped.clone()).boxed());
         }
         let recent = Recent::late_after(prepared.system.properties().slow_response_threshold);
         let mut writers = tokio::task::JoinSet::new();
@@ -91,7 +87,7 @@ impl Watchers {
             }
             let every = prepared.spec.status_every.0;
             tasks.spawn(
-                status::run_beside(
+                status::run(
                     prepared.load_control().unwrap_or_default(),
                     system,
                     environment.nodes().to_vec(),

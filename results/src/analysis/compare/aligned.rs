@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// Time shown before the fault, in milliseconds. `AFTER_MS` is the time after it, and `BIN_MS` the width of a bin.
-pub const BEFORE_MS: u64 = 2_000;
-pub const AFTER_MS: u64 = 8_000;
-pub const BIN_MS: u64 = 100;
+pub(crate) const BEFORE_MS: u64 = 2_000;
+pub(crate) const AFTER_MS: u64 = 8_000;
+pub(crate) const BIN_MS: u64 = 100;
 
 const BINS: usize = ((BEFORE_MS + AFTER_MS) / BIN_MS) as usize;
 

@@ -66,7 +66,7 @@ const ALL: [Headline; 7] = [
 ];
 
 /// Returns the headline metrics that both sides of a group have.
-pub fn shared_by(group: &Group) -> Vec<(&'static Headline, &Row)> {
+pub(crate) fn shared_by(group: &Group) -> Vec<(&'static Headline, &Row)> {
     let mut found = Vec::from_iter(ALL.iter().filter_map(|headline| {
         let row = group
             .rows

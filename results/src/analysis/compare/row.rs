@@ -10,10 +10,10 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// Confidence level of the interval of a change.
-pub const CONFIDENCE: f64 = 0.95;
+pub(crate) const CONFIDENCE: f64 = 0.95;
 
 /// A relative change below this is ignored, even if it is statistically significant.
-pub const NEGLIGIBLE: f64 = 0.02;
+pub(crate) const NEGLIGIBLE: f64 = 0.02;
 
 /// Fixed seed for resampling, so that the same runs always give the same table.
 const SEED: u64 = 1;
@@ -309,7 +309,7 @@ impl MetricSamples<'_> {
 
 impl Change {
     /// Returns whether the uncorrected confidence interval excludes zero.
-    pub fn excludes_zero(self) -> bool {
+    pub(crate) fn excludes_zero(self) -> bool {
         let (Change::Relative { interval, .. } | Change::Absolute { interval, .. }) = self;
         interval.is_some_and(|interval| !interval.contains(0.0))
     }
@@ -321,7 +321,7 @@ impl Change {
         }
     }
 
-    pub fn is_more(self) -> bool {
+    pub(crate) fn is_more(self) -> bool {
         match self {
             Change::Relative { value, .. } | Change::Absolute { value, .. } => value > 0.0,
         }

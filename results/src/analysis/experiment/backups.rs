@@ -110,7 +110,7 @@ impl BackupCell {
 
     /// Returns the worst-case RPO: that of a loss just before the next backup or upload has finished. A few losses at random
     /// times usually underestimate it.
-    pub fn worst_rpo_s(&self) -> Option<f64> {
+    pub(crate) fn worst_rpo_s(&self) -> Option<f64> {
         let worst_observed = self
             .lost
             .iter()
@@ -129,7 +129,7 @@ impl BackupCell {
         Some(worst_observed.max(bound))
     }
 
-    pub fn bytes_per_hour(&self) -> Option<f64> {
+    pub(crate) fn bytes_per_hour(&self) -> Option<f64> {
         if let Some(usage) = self.bucket {
             return Some(usage.per_hour(usage.uploaded_bytes));
         }

@@ -47,7 +47,7 @@ impl Experiment {
     }
 
     /// Returns the conclusion of a comparison of stores.
-    pub fn conclude_with_standings(&self, standings: &Standings) -> Conclusion {
+    pub(crate) fn conclude_with_standings(&self, standings: &Standings) -> Conclusion {
         let mut conclusion = self.conclude_cells();
         // A trial has several figures, and may lack some of them.
         for cell in self

@@ -128,7 +128,11 @@ impl Standings {
 
 impl Experiment {
     /// Returns the trials of one side of a comparison with one fault.
-    pub fn trials_with(&self, side: usize, fault: Fault) -> impl Iterator<Item = &Trial> + Clone {
+    pub(crate) fn trials_with(
+        &self,
+        side: usize,
+        fault: Fault,
+    ) -> impl Iterator<Item = &Trial> + Clone {
         let cells = self
             .cells
             .iter()

@@ -134,7 +134,7 @@ impl Row {
     }
 
     /// Returns the worst verdict of its runs, if it has any.
-    pub fn worst_check(&self) -> Option<&Check> {
+    pub(crate) fn worst_check(&self) -> Option<&Check> {
         let checks = self
             .faults
             .iter()
@@ -142,7 +142,7 @@ impl Row {
         checks.max_by_key(|check| (check.verdict, check.is_undecided()))
     }
 
-    pub fn has_undecided_check(&self) -> bool {
+    pub(crate) fn has_undecided_check(&self) -> bool {
         self.worst_check().is_some_and(Check::is_undecided)
     }
 
@@ -151,7 +151,7 @@ impl Row {
             .is_some_and(|check| check.verdict == Validity::Invalid)
     }
 
-    pub fn has_samples(&self) -> bool {
+    pub(crate) fn has_samples(&self) -> bool {
         self.costs.values().any(|cost| !cost.samples.is_empty())
             || self
                 .faults

@@ -9,7 +9,7 @@ use crate::records::measurement::Measurement::{self, Measured};
 use checker::Validity;
 use itertools::Itertools;
 
-pub const INTERVALS: [u64; 5] = [1_000, 3_000, 10_000, 30_000, 100_000];
+pub(crate) const INTERVALS: [u64; 5] = [1_000, 3_000, 10_000, 30_000, 100_000];
 /// The factors by which the samples of three rounds differ from the truth.
 const NOISE: [f64; 3] = [0.99, 1.0, 1.01];
 
@@ -67,7 +67,7 @@ pub fn tuning(rto_s: Option<f64>) -> Experiment {
 }
 
 /// Like [`tuning`], with a valid check of each variant.
-pub fn checked_tuning(rto_s: Option<f64>) -> Experiment {
+pub(crate) fn checked_tuning(rto_s: Option<f64>) -> Experiment {
     let mut experiment = tuning(rto_s);
     for variant in 0..INTERVALS.len() {
         let number = experiment.cells.len() as u32 + 1;

@@ -303,11 +303,6 @@ impl Cause {
         own == others
     }
 
-    /// Returns the messages with which both have shown.
-    pub fn shared_messages<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a String> {
-        (self.messages.iter()).filter(|message| other.messages.contains(message))
-    }
-
     /// Returns its leading kind with its first error or the fields that differ, as in `crash-loop: bad record #`.
     pub fn title(&self) -> String {
         match (
@@ -411,11 +406,6 @@ impl Finding {
         // A cause names a task only if a run has passed without it.
         let needs_task = self.cause.iter().any(|cause| cause.task.is_some());
         self.is_reproduced && (needs_none || needs_task || self.attempts.iter().any(is_control))
-    }
-
-    /// Returns whether either matches the other.
-    pub fn is_like(&self, other: &Self) -> bool {
-        self.covers(other) || other.covers(self)
     }
 
     /// Names the entry that comes closest to matching it, and the edits that would merge them.

@@ -19,7 +19,7 @@ pub const CRASH_LOOP: &str = "crash-loop";
 pub const DIVERGED: &str = "replicas-diverged";
 pub const LOST_WRITE: &str = "lost-write";
 pub const NOT_LINEARIZABLE: &str = "linearizability-violation";
-pub const OUTAGE: &str = "outage";
+pub(crate) const OUTAGE: &str = "outage";
 pub const STALE_READ: &str = "stale-read";
 pub const STALLED: &str = "stalled";
 const BROKEN_DECLARATION: &str = "durability-violation";
@@ -29,7 +29,8 @@ const NOT_CAUSAL: &str = "causality-violation";
 const OF_CHECK: &str = "-violation";
 
 /// The kinds that follow by chance once a power loss has destroyed a server's data.
-pub const AFTERMATH_OF_LOSS: [&str; 4] = [OUTAGE, "log-gap", "term-regressed", "two-leaders"];
+pub(crate) const AFTERMATH_OF_LOSS: [&str; 4] =
+    [OUTAGE, "log-gap", "term-regressed", "two-leaders"];
 
 /// The anomalies of watches. Each has few possible causes, unless the replicas differ, in which case any of them may follow.
 pub const OF_WATCHES: [&str; 9] = [

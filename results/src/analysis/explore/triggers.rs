@@ -50,7 +50,7 @@ impl Cause {
     pub const SINGLE_NODE: &str = "single-node";
 
     /// Returns whether it needs a round with a single server.
-    pub fn is_of_single_node(&self) -> bool {
+    pub(crate) fn is_of_single_node(&self) -> bool {
         self.situation.as_deref() == Some(Self::SINGLE_NODE)
     }
 

@@ -250,7 +250,7 @@ impl Outages {
     }
 
     /// Returns whether an outage was still ongoing when probing stopped.
-    pub fn is_ongoing(&self) -> bool {
+    pub(crate) fn is_ongoing(&self) -> bool {
         self.intervals.iter().any(|outage| !outage.ended)
     }
 }

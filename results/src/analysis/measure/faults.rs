@@ -94,7 +94,7 @@ impl Serialize for FaultSummary {
 
 impl FaultLifecycle {
     /// Returns whether the fault counts toward the RTO, because it hit the leader or a majority.
-    pub fn counts_toward_rto(&self) -> bool {
+    pub(crate) fn counts_toward_rto(&self) -> bool {
         self.hit_leader || self.hit_majority
     }
 

@@ -108,7 +108,7 @@ pub(crate) struct Completion<'a> {
 
 impl Completion<'_> {
     /// Returns the latency with which it counts, or `None` if it failed without timing out.
-    pub fn counted_latency(&self, run: &Run) -> Option<u64> {
+    pub(crate) fn counted_latency(&self, run: &Run) -> Option<u64> {
         let deadline = (run.deadline_s * 1e9) as u64;
         match self.phase {
             Phase::Ok(_) => Some(self.latency),

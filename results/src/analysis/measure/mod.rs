@@ -165,7 +165,7 @@ impl Results {
     }
 
     /// Returns the duration of the load phase.
-    pub fn load_seconds(&self) -> f64 {
+    pub(crate) fn load_seconds(&self) -> f64 {
         self.marks.load_end.saturating_sub(self.marks.load_start) as f64 / 1e9
     }
 

@@ -37,7 +37,7 @@ impl Onset {
 impl FaultSummary {
     /// Returns the time from the request until the fault took effect. It is unknown if the journal lacks the request,
     /// in which case both times are equal.
-    pub fn onset_ms(&self) -> Option<f64> {
+    pub(crate) fn onset_ms(&self) -> Option<f64> {
         let took = self.effective_ms? - self.intend_ms;
         // Both times have microsecond precision.
         (took > 0.0).then_some((took * 1e3).round() / 1e3)

@@ -80,11 +80,11 @@ impl Latencies {
 
 impl Distribution {
     /// Computes the distribution of uncensored values.
-    pub fn from_values(values_ms: impl IntoIterator<Item = f64>) -> Self {
+    pub(crate) fn from_values(values_ms: impl IntoIterator<Item = f64>) -> Self {
         Self::from_readings(values_ms.into_iter().map(Reading::Exactly))
     }
 
-    pub fn from_readings(readings_ms: impl IntoIterator<Item = Reading>) -> Self {
+    pub(crate) fn from_readings(readings_ms: impl IntoIterator<Item = Reading>) -> Self {
         let readings: Vec<Reading> = readings_ms.into_iter().collect();
         let at = |quantile: f64| {
             let found = censored::quantile(&readings, |values| {
@@ -117,7 +117,7 @@ impl Distribution {
         Reading::from_parts(self.p50_ms, self.p50_at_least_ms)
     }
 
-    pub fn p95(&self) -> Option<Reading> {
+    pub(crate) fn p95(&self) -> Option<Reading> {
         Reading::from_parts(self.p95_ms, self.p95_at_least_ms)
     }
 

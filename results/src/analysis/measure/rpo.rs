@@ -49,7 +49,7 @@ impl Rpo {
     }
 
     /// Returns the time from the first lost write to the last.
-    pub fn span_seconds(&self) -> f64 {
+    pub(crate) fn span_seconds(&self) -> f64 {
         self.ledgers
             .iter()
             .map(|ledger| ledger.lost_span_seconds)

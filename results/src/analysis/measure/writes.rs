@@ -72,7 +72,7 @@ impl<'a> Writes<'a> {
         Self::new(probes.chain(operations), &recorded.method)
     }
 
-    pub fn from_probes(probes: &[&'a Probe], method: &'a Method) -> Self {
+    pub(crate) fn from_probes(probes: &[&'a Probe], method: &'a Method) -> Self {
         Self::new(probe_writes(probes.iter().copied()), method)
     }
 

@@ -8,7 +8,7 @@ use super::random::Random;
 use super::{Interval, quantile_of_sorted};
 
 /// Number of resamples, chosen so that the bounds of a 95 % interval vary little between seeds.
-pub const RESAMPLES: usize = 2_000;
+pub(crate) const RESAMPLES: usize = 2_000;
 
 /// Returns the interval of a statistic at a confidence level such as 0.95. The result is deterministic for a given
 /// seed. Returns `None` if there are fewer than two values or the statistic is undefined.
@@ -22,26 +22,6 @@ pub fn interval(
         return None;
     }
     percentiles(resampled(values, seed, statistic), confidence)
-}
-
-/// Like [`interval`], for a statistic of two independent samples, such as the ratio of their medians.
-pub fn interval_of_two(
-    (a, b): (&[f64], &[f64]),
-    confidence: f64,
-    seed: u64,
-    statistic: impl Fn(&[f64], &[f64]) -> Option<f64>,
-) -> Option<Interval> {
-    if a.len() < 2 || b.len() < 2 {
-        return None;
-    }
-    let mut random = Random::new(seed);
-    let (mut drawn_a, mut drawn_b) = (a.to_vec(), b.to_vec());
-    let result = (0..RESAMPLES).filter_map(|_| {
-        draw(a, &mut drawn_a, &mut random);
-        draw(b, &mut drawn_b, &mut random);
-        statistic(&drawn_a, &drawn_b)
-    });
-    percentiles(result.collect(), confidence)
 }
 
 fn resampled(values: &[f64], seed: u64, statistic: impl Fn(&[f64]) -> Option<f64>) -> Vec<f64> {
@@ -74,9 +54,8 @@ mod tests {
     use super::super::{mean, median, variance};
     use super::*;
 
-    /// Survival times of treated and untreated mice (Efron and Tibshirani 1993, table 2.1).
+    /// Survival times of treated mice (Efron and Tibshirani 1993, table 2.1).
     const TREATED: [f64; 7] = [94.0, 197.0, 16.0, 38.0, 99.0, 141.0, 23.0];
-    const CONTROL: [f64; 9] = [52.0, 104.0, 146.0, 10.0, 51.0, 30.0, 40.0, 27.0, 46.0];
 
     #[test]
     fn standard_errors_match_the_published_values() {
@@ -94,13 +73,6 @@ mod tests {
         assert!(result.contains(mean(&TREATED).unwrap()), "{result:?}");
         assert_eq!(Some(result), interval(&TREATED, 0.95, 7, mean));
         assert!(result.low > 16.0 && result.high < 197.0, "{result:?}");
-    }
-
-    #[test]
-    fn the_two_groups_of_mice_do_not_differ_significantly() {
-        let difference = |a: &[f64], b: &[f64]| Some(mean(a)? - mean(b)?);
-        let result = interval_of_two((&TREATED, &CONTROL), 0.95, 7, difference).unwrap();
-        assert!(result.contains(0.0), "{result:?}");
     }
 
     #[test]

@@ -36,7 +36,7 @@ pub fn ranked(readings: &[Reading]) -> Vec<f64> {
 /// Returns the Gehan score of each reading: the number of readings that it certainly exceeds, minus the number that
 /// certainly exceed it (Gehan 1965, "A generalized Wilcoxon test for comparing arbitrarily singly-censored samples").
 /// Missing readings stay `None`.
-pub fn scores(readings: &[Option<Reading>]) -> Vec<Option<f64>> {
+pub(crate) fn scores(readings: &[Option<Reading>]) -> Vec<Option<f64>> {
     let all = || readings.iter().flatten();
     readings
         .iter()

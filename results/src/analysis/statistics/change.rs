@@ -12,7 +12,7 @@ use super::random::Random;
 use serde::{Deserialize, Serialize};
 
 /// Minimum number of values on each side of a split.
-pub const MIN_SEGMENT: usize = 3;
+pub(crate) const MIN_SEGMENT: usize = 3;
 const SHUFFLES: usize = 999;
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -27,7 +27,7 @@ pub struct ChangePoint {
 }
 
 /// Returns all change points with a p-value of at most `alpha`, in order. 0.01 suits a trend that is reviewed daily.
-pub fn change_points(values: &[f64], alpha: f64, seed: u64) -> Vec<ChangePoint> {
+pub(crate) fn change_points(values: &[f64], alpha: f64, seed: u64) -> Vec<ChangePoint> {
     let mut found = Vec::new();
     search(values, 0, alpha, &mut Random::new(seed), &mut found);
     found.sort_by_key(|(at, _)| *at);

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 const MAX_PERMUTATIONS: usize = 10_000;
 
 /// Fraction of the mean that is added to the standard error, so that much smaller differences are never significant.
-pub const FLOOR: f64 = 0.01;
+pub(crate) const FLOOR: f64 = 0.01;
 
 /// The experimental design, which determines the permutations that are equally likely under the null hypothesis.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,7 +37,6 @@ pub struct Measure {
     values: Vec<Option<f64>>,
     /// The magnitude that [`FLOOR`] is multiplied by: the mean absolute value, or 1 on a logarithmic scale.
     scale: f64,
-    logarithmic: bool,
 }
 
 impl Measure {
@@ -60,13 +59,7 @@ impl Measure {
             } else {
                 mean(&size).unwrap_or_default()
             },
-            logarithmic,
         }
-    }
-
-    /// Returns whether logarithms are compared, so that differences represent ratios.
-    pub fn logarithmic(&self) -> bool {
-        self.logarithmic
     }
 
     /// Returns the test statistic for the assignment in which `is_new` marks the runs of the new side.
@@ -125,7 +118,7 @@ impl Measure {
 }
 
 /// Returns the smallest p-value that these sample sizes can produce. In a paired design, both are the number of pairs.
-pub fn min_p_value(base: usize, new: usize, design: Design) -> f64 {
+pub(crate) fn min_p_value(base: usize, new: usize, design: Design) -> f64 {
     match design {
         Design::Free if base == new => 2.0 / binomial(base + new, new),
         Design::Free => 1.0 / binomial(base + new, new),
@@ -324,7 +317,7 @@ mod tests {
             Some(2.01),
         ];
         let measure = Measure::new(&base, &new);
-        assert!(measure.logarithmic());
+        assert_eq!(measure.scale, 1.0, "logarithms are compared");
         let p = corrected(&[measure], (6, 6), Design::Free, 1)[0];
         assert!(p <= 0.05, "{p}");
     }

@@ -1,6 +1,5 @@
 //! Linear regression.
 
-use super::median;
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -48,26 +47,11 @@ pub fn fit(points: &[(f64, f64)]) -> Option<Line> {
     })
 }
 
-/// Returns the Theil-Sen slope (Theil 1950, Sen 1968), which is robust to outliers: the median slope over all pairs of
-/// points whose x values differ by more than 20 %. Returns `None` if there is no such pair.
-pub fn median_slope(points: &[(f64, f64)]) -> Option<f64> {
-    const MIN_RELATIVE_DISTANCE: f64 = 0.2;
-    let mut slopes = Vec::new();
-    for (at, (x, y)) in points.iter().enumerate() {
-        let others = points[at + 1..].iter();
-        let distant = others.filter(|(other, _)| {
-            (other - x).abs() > MIN_RELATIVE_DISTANCE * x.abs().max(other.abs())
-        });
-        slopes.extend(distant.map(|(other, other_y)| (other_y - y) / (other - x)));
-    }
-    median(&slopes)
-}
-
 /// Returns the coefficient of determination of `(measured, predicted)` pairs. 1 is perfect, 0 is no better than
 /// predicting the mean, and negative values are worse.
 ///
 /// Returns `None` if there are no pairs, or if the measurements are constant and not predicted exactly.
-pub fn r_squared(pairs: impl Iterator<Item = (f64, f64)> + Clone) -> Option<f64> {
+pub(crate) fn r_squared(pairs: impl Iterator<Item = (f64, f64)> + Clone) -> Option<f64> {
     let n = pairs.clone().count();
     if n == 0 {
         return None;
@@ -147,16 +131,6 @@ mod tests {
             "{line:?}"
         );
         assert!((line.residual.unwrap() - 0.884_796_396_144_373).abs() < 1e-9);
-    }
-
-    #[test]
-    fn an_outlier_does_not_change_the_median_slope() {
-        let mut points: Vec<_> = (1..=9).map(f64::from).map(|x| (x, 3.0 * x + 1.0)).collect();
-        points.push((5.0, 1_000.0));
-        let slope = median_slope(&points).unwrap();
-        assert!((slope - 3.0).abs() < 1e-9, "{slope}");
-        assert!((fit(&points).unwrap().slope - 3.0).abs() < 1.0);
-        assert_eq!(median_slope(&[(1.0, 2.0), (1.0, 3.0)]), None);
     }
 
     #[test]

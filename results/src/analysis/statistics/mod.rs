@@ -3,7 +3,7 @@
 //! - [`censored`] handles values of which only a lower bound is known.
 //! - [`bootstrap`], [`proportion`] and [`student`] compute confidence intervals of any statistic, of a proportion and
 //!   of a mean.
-//! - [`family`] and [`rank`] test whether two samples differ.
+//! - [`family`] tests whether two samples differ.
 //! - [`mod@line`] fits a straight line, and [`change`] finds change points in a series.
 //! - [`random`] is the seeded random number generator.
 
@@ -14,7 +14,6 @@ pub mod family;
 pub mod line;
 pub mod proportion;
 pub mod random;
-pub mod rank;
 pub mod student;
 
 use serde::{Deserialize, Serialize};
@@ -43,7 +42,7 @@ pub fn mean(values: &[f64]) -> Option<f64> {
 }
 
 /// Returns the sample variance, with n - 1 in the denominator, or `None` for fewer than two values.
-pub fn variance(values: &[f64]) -> Option<f64> {
+pub(crate) fn variance(values: &[f64]) -> Option<f64> {
     let mean = mean(values)?;
     let squares: f64 = values.iter().map(|value| (value - mean).powi(2)).sum();
     (values.len() > 1).then(|| squares / (values.len() - 1) as f64)

@@ -5,7 +5,7 @@ use super::Interval;
 use statrs::function::beta::inv_beta_reg;
 
 /// Returns the one-sided upper confidence bound for k events in n trials. Without trials, it is 1.
-pub fn upper_bound(k: u64, n: u64, confidence: f64) -> f64 {
+pub(crate) fn upper_bound(k: u64, n: u64, confidence: f64) -> f64 {
     if k >= n {
         return 1.0;
     }
@@ -14,7 +14,7 @@ pub fn upper_bound(k: u64, n: u64, confidence: f64) -> f64 {
 }
 
 /// Returns the one-sided lower confidence bound for k events in n trials.
-pub fn lower_bound(k: u64, n: u64, confidence: f64) -> f64 {
+pub(crate) fn lower_bound(k: u64, n: u64, confidence: f64) -> f64 {
     if n == 0 {
         return 0.0;
     }

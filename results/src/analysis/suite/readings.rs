@@ -26,7 +26,7 @@ impl Run {
     }
 
     /// Returns whether it met a threshold. What was measured on a failed machine decides nothing.
-    pub fn status_of(&self, threshold: &ThresholdResult) -> TargetStatus {
+    pub(crate) fn status_of(&self, threshold: &ThresholdResult) -> TargetStatus {
         if self.needs_retry() {
             TargetStatus::Undecided
         } else {
@@ -82,7 +82,7 @@ impl Resolution {
     }
 
     /// Returns the smallest observable value of a metric.
-    pub fn min_observable(self, metric: &str) -> f64 {
+    pub(crate) fn min_observable(self, metric: &str) -> f64 {
         match metric.split('_').next() {
             Some("rto.first") => self.probes_ms,
             Some("rto.detect" | "rto.elect" | "rto.rejoin") => self.status_ms,
@@ -101,13 +101,13 @@ impl Resolution {
     }
 
     /// Formats a value for a table, in the same way as a run's report.
-    pub fn format_in_table(self, reading: Reading, metric: &Metric) -> String {
+    pub(crate) fn format_in_table(self, reading: Reading, metric: &Metric) -> String {
         self.reported(reading, metric.name)
             .unwrap_or_else(|| metrics::reading(reading, metric.unit))
     }
 
     /// Like [`Self::format_in_table`], for use in a sentence.
-    pub fn format_in_sentence(self, reading: Reading, metric: &str) -> String {
+    pub(crate) fn format_in_sentence(self, reading: Reading, metric: &str) -> String {
         self.reported(reading, metric)
             .unwrap_or_else(|| metrics::format_in_sentence(reading, metric))
     }

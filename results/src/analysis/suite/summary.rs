@@ -222,7 +222,7 @@ impl Summary {
     }
 
     /// Returns all runs except reruns.
-    pub fn original_runs(&self) -> impl Iterator<Item = &Run> {
+    pub(crate) fn original_runs(&self) -> impl Iterator<Item = &Run> {
         self.runs
             .iter()
             .filter(|run| run.because != RunReason::Rerun)

@@ -75,7 +75,7 @@ impl Experiment {
     }
 
     /// Returns why a side of a comparison does not start, once that is certain enough to stop trying.
-    pub fn why_not_started(&self, variant: usize) -> Option<&str> {
+    pub(crate) fn why_not_started(&self, variant: usize) -> Option<&str> {
         self.why_not_started_since(variant, 0)
     }
 

@@ -12,8 +12,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Name of the directory that holds all suites in the run store.
-pub const SUITES: &str = "suites";
-pub const RESULTS: &str = "results.json";
+pub(crate) const SUITES: &str = "suites";
+pub(crate) const RESULTS: &str = "results.json";
 pub const HISTORY: &str = "history.jsonl";
 /// Name of the index page of all suite runs.
 pub const INDEX: &str = "index.html";
@@ -154,7 +154,6 @@ impl Corpus {
     }
 }
 
-pub const PLAN: &str = "suite.json";
 pub const RUNS: &str = <Plan as Header>::LINES;
 
 impl Header for Plan {

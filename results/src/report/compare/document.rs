@@ -19,12 +19,8 @@ use itertools::Itertools;
 const HOW_TO_READ: &str = "Each side shows a typical value of its runs. The range in parentheses is the 99 % confidence \
     interval of the difference.";
 
-pub fn document(comparison: &Comparison) -> Document {
-    document_with(comparison, &Context::default())
-}
-
-/// Like [`document`], with the names, the date and the caveats of a context.
-pub fn document_with(comparison: &Comparison, context: &Context) -> Document {
+/// Builds the report of a comparison, with the names, the date and the caveats of its context.
+pub fn document(comparison: &Comparison, context: &Context) -> Document {
     let groups = comparison
         .groups
         .iter()

@@ -1,4 +1,4 @@
-use super::{page, text};
+use super::document;
 use crate::analysis::measure::{Distribution, Quantiles};
 use crate::analysis::statistics::censored::Reading;
 use crate::analysis::statistics::family::Design;
@@ -8,6 +8,10 @@ use crate::records::conclusion::{Item, Outcome, Status, Subject};
 use crate::{Recorded, measure};
 use checker::Validity;
 use std::collections::BTreeMap;
+
+fn report(comparison: &Comparison) -> crate::report::Document {
+    document(comparison, &Context::default())
+}
 
 /// Simulates a run on a noisy machine, with a write path that is slower by this factor.
 fn run(random: &mut Random, slower: f64) -> Entry {
@@ -125,9 +129,9 @@ fn probe_latency_is_explained_in_every_format() {
         let base = side(&mut random, runs, 1.0);
         let comparison = compare(&base, &side(&mut random, runs, 1.0), false);
         for output in [
-            text::table(&comparison),
-            text::markdown(&comparison),
-            page::render(&comparison),
+            report(&comparison).terminal(false),
+            report(&comparison).markdown(),
+            report(&comparison).html(),
         ] {
             assert!(output.contains("is measured by probes"), "{output}");
         }
@@ -247,7 +251,7 @@ fn if_only_the_environment_differs_the_rows_show_its_overhead() {
     };
     let record = (&*environment.name, &*environment.base, &*environment.new);
     assert_eq!(record, ("environment", "netns", "ssh"));
-    let text = text::table(&comparison);
+    let text = report(&comparison).terminal(false);
     assert!(
         text.contains("compared: environment netns and ssh"),
         "{text}"
@@ -258,7 +262,11 @@ fn if_only_the_environment_differs_the_rows_show_its_overhead() {
     let names = other.groups[0].subject.iter().map(|found| &*found.name);
     assert_eq!(Vec::from_iter(names), ["environment", "n1"]);
     assert_eq!(other.groups[0].subject[1].base, "the controller's machine");
-    assert!(text::table(&other).contains("machines may differ"));
+    assert!(
+        report(&other)
+            .terminal(false)
+            .contains("machines may differ")
+    );
 }
 
 #[test]
@@ -272,13 +280,13 @@ fn one_run_per_environment_shows_differences_without_a_verdict() {
         panic!("{row:?}");
     };
     assert!((value - 2.0).abs() < 1e-9, "{value}");
-    let text = text::table(&comparison);
+    let text = report(&comparison).terminal(false);
     assert!(
         text.contains("inconclusive: too few repeats: 1 and 1"),
         "{text}"
     );
     assert!(!text.contains("not comparable"), "{text}");
-    assert!(page::render(&comparison).contains("inconclusive"));
+    assert!(report(&comparison).html().contains("inconclusive"));
 }
 
 #[test]
@@ -347,13 +355,16 @@ fn all_formats_agree_and_escape_their_content() {
     let mut base = side(&mut random, 5, 1.0);
     base.label = "<b>|x".into();
     let comparison = compare(&base, &side(&mut random, 5, 2.0), false);
-    for text in [text::table(&comparison), text::markdown(&comparison)] {
+    for text in [
+        report(&comparison).terminal(false),
+        report(&comparison).markdown(),
+    ] {
         assert!(
             text.contains("latency.write_p50") && text.contains("regressed"),
             "{text}"
         );
     }
-    let page = page::render(&comparison);
+    let page = report(&comparison).html();
     assert!(page.contains("regressed") && page.contains("&lt;b&gt;|x"));
     assert!(!page.contains("<b>|x") && !page.contains("http://") && !page.contains("https://"));
     let json = serde_json::to_string(&comparison).unwrap();
@@ -386,8 +397,8 @@ fn censored_recoveries_make_the_new_side_worse_not_better() {
     assert_eq!(row.change, None, "the size of the change is unknown");
     let worse = row.new.as_ref().unwrap();
     assert!(worse.at_least && worse.median == 2_000.0 && worse.bounds.len() == 6);
-    assert!(text::table(&comparison).contains("≥ 2.00 s"));
-    assert!(page::render(&comparison).contains("≥ 2.00 s"));
+    assert!(report(&comparison).terminal(false).contains("≥ 2.00 s"));
+    assert!(report(&comparison).html().contains("≥ 2.00 s"));
     // With the sides swapped, the result is an improvement.
     let swapped = compare(&new, &base, false);
     assert_eq!(
@@ -428,7 +439,7 @@ fn the_headline_names_the_faster_side_with_an_interval_and_without_jargon() {
         effect.pairs == 8 && (effect.low..effect.high).contains(&-370.0) && effect.high < 0.0,
         "{effect:?}"
     );
-    let markdown = text::markdown(&comparison);
+    let markdown = report(&comparison).markdown();
     let (top, _) = markdown.split_once("<details>").unwrap();
     assert!(
         top.contains("**other is better** by") && !top.contains("p99") && !top.contains("rto"),
@@ -486,7 +497,7 @@ fn slow_equal_interleaved_sides_rarely_differ_and_no_interval_excluding_zero_is_
     for _ in 0..100 {
         let comparison = interleaved(&mut random, 1.0);
         alarms += u32::from(!comparison.sentence.starts_with("No difference"));
-        let table_text = text::table(&comparison);
+        let table_text = report(&comparison).terminal(false);
         let rows = comparison.groups[0].rows.iter();
         for row in rows.filter(|row| row.change.is_some_and(Change::excludes_zero)) {
             let line = table_text
@@ -625,7 +636,7 @@ fn a_violation_comes_first_and_only_that_of_a_stored_baseline_is_tolerated() {
             ..Request::default()
         };
         context.conclusion = comparison.conclude(base, new, &request);
-        let text = document_with(&comparison, &context).terminal(false);
+        let text = document(&comparison, &context).terminal(false);
         assert!(text.starts_with(expected), "{text}");
     }
 }

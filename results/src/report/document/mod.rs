@@ -108,7 +108,7 @@ pub struct Card {
 }
 
 /// Returns a footer with the version of shakedown and the related files.
-pub fn footer(version: &str, files: &[&str]) -> Text {
+pub(crate) fn footer(version: &str, files: &[&str]) -> Text {
     let suffix = if files.is_empty() {
         "."
     } else {
@@ -173,11 +173,11 @@ impl Section {
     }
 
     /// Adds a block that the terminal omits.
-    pub fn push_detail(self, block: impl Into<Block>) -> Self {
+    pub(crate) fn push_detail(self, block: impl Into<Block>) -> Self {
         self.push_details([block])
     }
 
-    pub fn push_details(self, blocks: impl IntoIterator<Item = impl Into<Block>>) -> Self {
+    pub(crate) fn push_details(self, blocks: impl IntoIterator<Item = impl Into<Block>>) -> Self {
         self.blocks(blocks.into_iter().map(|block| (false, block.into())))
     }
 
@@ -233,7 +233,7 @@ pub fn texts<T: Into<Text>>(texts: impl IntoIterator<Item = T>) -> Vec<Text> {
 }
 
 impl Block {
-    pub fn folded(summary: impl Into<Text>, blocks: Vec<Block>) -> Self {
+    pub(crate) fn folded(summary: impl Into<Text>, blocks: Vec<Block>) -> Self {
         Block::Folded(Folded {
             id: None,
             summary: summary.into(),

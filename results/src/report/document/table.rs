@@ -100,7 +100,7 @@ impl<T> Rows<T> {
     }
 
     /// Shows each row as a paragraph on narrow screens, to avoid horizontal scrolling.
-    pub fn stacked(mut self) -> Self {
+    pub(crate) fn stacked(mut self) -> Self {
         self.table.stacked = true;
         self
     }
@@ -111,7 +111,7 @@ impl<T> Rows<T> {
         self
     }
 
-    pub fn faint(mut self, is_faint: impl Fn(&T) -> bool) -> Self {
+    pub(crate) fn faint(mut self, is_faint: impl Fn(&T) -> bool) -> Self {
         for (row, item) in self.table.rows.iter_mut().zip(&self.items) {
             row.faint = is_faint(item);
         }

@@ -70,7 +70,7 @@ impl Timeline {
         self.x_of_seconds(time as f64 / 1e9)
     }
 
-    pub fn x_of_seconds(&self, seconds: f64) -> i32 {
+    pub(crate) fn x_of_seconds(&self, seconds: f64) -> i32 {
         self.axis().at(seconds)
     }
 
@@ -84,7 +84,7 @@ impl Timeline {
     }
 
     /// Returns the bin that contains a time, or `None` if it is outside the axis.
-    pub fn bin_of(&self, time: u64) -> Option<usize> {
+    pub(crate) fn bin_of(&self, time: u64) -> Option<usize> {
         (self.from..self.to)
             .contains(&time)
             .then(|| ((time - self.from) / self.bin()) as usize)
@@ -107,7 +107,7 @@ impl Timeline {
     }
 
     /// Merges adjacent bins with equal values, and returns the x range and the value of each group.
-    pub fn merge_bins<T: Copy + PartialEq>(&self, bins: &[T]) -> Vec<((i32, i32), T)> {
+    pub(crate) fn merge_bins<T: Copy + PartialEq>(&self, bins: &[T]) -> Vec<((i32, i32), T)> {
         let x = |bin: usize| self.x(self.from + bin as u64 * self.bin());
         let mut from = 0;
         let identical = bins.chunk_by(|a, b| a == b).map(|identical| {
@@ -119,7 +119,7 @@ impl Timeline {
     }
 
     /// Draws a time plot with its legend, the fault bands and the time axis.
-    pub fn time_plot(
+    pub(crate) fn time_plot(
         &self,
         name: &str,
         title: impl Into<String>,

@@ -7,13 +7,8 @@ use crate::suite::{Outcome, Summary};
 use itertools::Itertools;
 use text::shown::annotation;
 
-/// Returns the workflow commands, one per line.
-pub fn render(summary: &Summary) -> String {
-    render_with(summary, &[])
-}
-
-/// Like [`render`], with a command for each finding of the suite run's explorations.
-pub fn render_with(summary: &Summary, findings: &[FindingStatus]) -> String {
+/// Returns the workflow commands, one per line. Each finding of the suite run's explorations gets one too.
+pub fn render(summary: &Summary, findings: &[FindingStatus]) -> String {
     let rows = findings.iter();
     let mut text = String::from_iter(rows.map(|status| findings::annotate(&summary.name, status)));
     for failure in summary
@@ -62,7 +57,7 @@ mod tests {
         }];
         let summary = Summary::new(&plan(&[]), runs, false, Vec::new());
         assert_eq!(
-            render(&summary),
+            render(&summary, &[]),
             "::error title=nightly%3A violation in a::[store] 100 %25 bad%0A::set-env name=x::y%0Aseed 2%0Arepeat: \
              shakedown test a.yaml --seed 2\n"
         );
@@ -75,7 +70,7 @@ mod tests {
             run(2, "a", 3, RunOutcome::Valid),
         ];
         let summary = Summary::new(&plan(&[]), runs, false, Vec::new());
-        let text = render(&summary);
+        let text = render(&summary, &[]);
         assert!(text.starts_with("::warning title="), "{text}");
         assert_eq!(text.lines().count(), 1);
     }

@@ -91,13 +91,13 @@ impl Records {
 #[track_caller]
 fn assert_reported_as(summary: &Summary, status: Status, seed: u64) {
     assert_eq!(summary.conclusion.status(), status, "seed {seed}");
-    let text = document(summary, None).terminal(false);
+    let text = document(summary, None, &[], super::Links::Night).terminal(false);
     let word = status.to_string().to_uppercase();
     assert!(
         text.starts_with(&format!("{word}: ")),
         "seed {seed}: {text}"
     );
-    let xml = junit::render(summary);
+    let xml = junit::render(summary, &[]);
     let is_green = xml.contains("failures=\"0\" errors=\"0\"");
     assert_eq!(is_green, status == Status::Valid, "seed {seed}: {xml}");
     let has_violation = xml.contains(" type=\"violation\">");
@@ -183,7 +183,7 @@ fn permitted_losses_are_counted_in_the_first_line_and_in_junit() {
     let runs = vec![lossy(1, false), lossy(2, true)];
     let summary = Summary::new(&plan(&[("a", &[1, 2])]), runs, false, Vec::new());
     assert_reported_as(&summary, Status::Valid, 0);
-    for text in [&summary.sentence, &junit::render(&summary)] {
+    for text in [&summary.sentence, &junit::render(&summary, &[])] {
         assert!(text.contains("42 acknowledged writes were lost"), "{text}");
     }
     let untested = summary.conclusion.with_outcome(Outcome::NotTested);

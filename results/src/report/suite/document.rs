@@ -18,11 +18,6 @@ use crate::suite::{RunOutcome, RunReason};
 use ::text::shown::capitalize;
 use itertools::Itertools;
 
-/// Builds the report of a suite run. `trends` is `None` if they were not computed. Links are relative to its directory.
-pub fn document(summary: &Summary, trends: Option<&[Trend]>) -> Document {
-    document_with(summary, trends, &[], Links::Night)
-}
-
 fn tone(outcome: Outcome) -> Tone {
     match outcome {
         Outcome::Valid => Tone::Good,
@@ -36,8 +31,8 @@ pub(crate) fn verdict(summary: &Summary) -> (Tone, String) {
     summary.conclusion.status().badge()
 }
 
-/// Like [`document`], with the findings of the suite run's explorations, and with links for another place.
-pub fn document_with(
+/// Builds the report of a suite run, with the findings of its explorations. `trends` is `None` if they were not computed.
+pub fn document(
     summary: &Summary,
     trends: Option<&[Trend]>,
     findings: &[FindingStatus],

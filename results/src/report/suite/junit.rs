@@ -13,12 +13,8 @@ use crate::suite::summary::{TestSummary, outcome_of};
 use crate::suite::{Outcome, RunReason, Summary};
 use itertools::Itertools;
 
-pub fn render(summary: &Summary) -> String {
-    render_with(summary, &[])
-}
-
-/// Like [`render`], with a further test case for each finding of the suite run's explorations.
-pub fn render_with(summary: &Summary, findings: &[FindingStatus]) -> String {
+/// Renders a suite run, with a further test case for each finding of its explorations.
+pub fn render(summary: &Summary, findings: &[FindingStatus]) -> String {
     let class = |status: &FindingStatus| format!("{}.{}", summary.name, status.test);
     let findings = (findings.iter()).map(|status| findings::case(&class(status), status));
     let failures = summary.failures();
@@ -156,7 +152,7 @@ mod tests {
 
     #[test]
     fn violations_and_missed_thresholds_fail_and_unknown_is_an_error() {
-        let xml = render(&suite_run());
+        let xml = render(&suite_run(), &[]);
         assert!(
             xml.contains("tests=\"6\" failures=\"2\" errors=\"4\" time=\"62.500\""),
             "{xml}"

@@ -62,18 +62,14 @@ impl<'a> SuiteRun<'a> {
     }
 }
 
-/// Builds the overview. `suite_runs` are the suite runs of one suite, newest first.
-pub fn document(suite: &str, suite_runs: &[Summary], links: Links) -> Document {
-    document_with(suite, suite_runs, &[], links)
-}
-
 /// Returns the suite run whose findings the overview shows. One that has only just begun has none yet.
 pub fn newest_with_runs(suite_runs: &[Summary]) -> Option<&Summary> {
     suite_runs.iter().find(|summary| !summary.runs.is_empty())
 }
 
-/// Like [`document`], with the findings of [`newest_with_runs`]. Each of them has its own date.
-pub fn document_with(
+/// Builds the overview. `suite_runs` are the suite runs of one suite, newest first. `findings` are those of
+/// [`newest_with_runs`], and each of them has its own date.
+pub fn document(
     suite: &str,
     suite_runs: &[Summary],
     findings: &[FindingStatus],

@@ -1,12 +1,15 @@
-use super::{markdown, page};
+use super::{Links, document};
 use crate::analysis::suite::summary::tests::{plan, run};
+use crate::suite::trend::Trend;
 use crate::suite::{Run, RunOutcome, Summary};
 
+fn report(summary: &Summary, trends: Option<&[Trend]>) -> crate::report::Document {
+    document(summary, trends, &[], Links::Night)
+}
+
 fn suite_run(runs: Vec<Run>) -> String {
-    page::render(
-        &Summary::new(&plan(&[("a", &[1, 2])]), runs, false, Vec::new()),
-        &[],
-    )
+    let summary = Summary::new(&plan(&[("a", &[1, 2])]), runs, false, Vec::new());
+    report(&summary, Some(&[])).html()
 }
 
 #[test]
@@ -42,7 +45,7 @@ fn probe_latency_is_explained_only_if_it_has_a_column() {
         plan.tests[0].expect.insert(metric.into(), "< 5s".into());
         let runs = vec![run(1, "a", 1, RunOutcome::Valid)];
         let summary = Summary::new(&plan, runs, false, Vec::new());
-        let text = super::table::summary(&summary, false);
+        let text = report(&summary, None).terminal(false);
         assert!(text.contains(metric), "{text}");
         assert_eq!(
             text.contains("is measured by probes"),
@@ -74,7 +77,7 @@ fn violations_come_first_with_the_command_that_repeats_them() {
         },
     ];
     let summary = Summary::new(&plan(&[("a", &[1, 2])]), runs, false, Vec::new());
-    let text = markdown::render(&summary, "runs/suites/nightly/n");
+    let text = report(&summary, None).markdown();
     let (before, _) = text.split_once("### Tests").unwrap();
     assert!(before.starts_with("## ❌ nightly: invalid\n"), "{text}");
     assert!(before.contains("shakedown test a.yaml --seed 2"), "{text}");
@@ -87,7 +90,7 @@ fn a_report_with_many_failures_stays_short() {
         .map(|n| run(n, "a", n.into(), RunOutcome::Unknown))
         .collect();
     let summary = Summary::new(&plan(&[]), runs, false, Vec::new());
-    let text = markdown::render(&summary, "f");
+    let text = report(&summary, None).markdown();
     assert!(text.contains("- and 150 more"), "{text}");
 }
 
@@ -127,7 +130,8 @@ fn a_test_is_failing_since_its_first_failure_after_it_last_passed() {
     });
     let newest = super::overview::newest_with_runs(&suite_runs).unwrap();
     assert!(newest.started.starts_with("2026-01-05"));
-    let text = super::overview::document("s", &suite_runs, super::Links::Nowhere).terminal(false);
+    let text =
+        super::overview::document("s", &suite_runs, &[], super::Links::Nowhere).terminal(false);
     for expected_text in [
         "UNKNOWN: Latest suite run has not finished",
         "[store] invalid because",

@@ -5,7 +5,7 @@ use crate::compare::{self, Comparison};
 use maud::html;
 
 pub fn render(comparison: &Comparison) -> String {
-    let document = compare::document(comparison);
+    let document = compare::document(comparison, &compare::Context::default());
     let content = html! {
         p.crumbs { a href="/" { "Runs" } " / comparison" }
         (document.head())

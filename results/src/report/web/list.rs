@@ -7,7 +7,7 @@ use maud::{Markup, html};
 use std::collections::BTreeSet;
 
 /// Number of rows per page.
-pub const ROWS: usize = 100;
+pub(crate) const ROWS: usize = 100;
 
 /// The filters and the page that the user has selected.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -3,18 +3,13 @@
 use super::{Section, encoded, page};
 use crate::explore::FindingStatus;
 use crate::report::document::badged;
-use crate::report::suite::{Links, document_with, overview, verdict};
+use crate::report::suite::{Links, document, overview, verdict};
 use crate::suite::Summary;
 use maud::html;
 
 /// Renders the overview of one suite. `suites` holds the directory and the latest suite run of every suite. `shown` is
-/// the directory of the selected suite, and `all` holds its suite runs, newest first.
-pub fn render(suites: &[(&str, Summary)], shown: &str, all: &[Summary]) -> String {
-    render_with(suites, shown, all, &[])
-}
-
-/// Like [`render`], with the findings of the newest suite run.
-pub fn render_with(
+/// the directory of the selected suite, `all` holds its suite runs, newest first, and `findings` are those of the newest.
+pub fn render(
     suites: &[(&str, Summary)],
     shown: &str,
     all: &[Summary],
@@ -28,7 +23,7 @@ pub fn render_with(
             } }
         }
         @if let Some(last) = all.first() {
-            @let document = overview::document_with(&last.name, all, findings, Links::Served(shown));
+            @let document = overview::document(&last.name, all, findings, Links::Served(shown));
             (document.head())
             (document.body())
         } @else {
@@ -40,19 +35,14 @@ pub fn render_with(
     page("Suite runs", Section::Nights, content)
 }
 
-/// Renders one suite run. `suite` is the directory of its suite.
-pub fn one(suite: &str, suite_run: &Summary, has_report: bool) -> String {
-    one_with(suite, suite_run, &[], has_report)
-}
-
-/// Like [`one`], with the findings of the suite run.
-pub fn one_with(
+/// Renders one suite run with its findings. `suite` is the directory of its suite.
+pub fn one(
     suite: &str,
     suite_run: &Summary,
     findings: &[FindingStatus],
     has_report: bool,
 ) -> String {
-    let document = document_with(suite_run, None, findings, Links::Served(suite));
+    let document = document(suite_run, None, findings, Links::Served(suite));
     let dir = encoded(&format!("{suite}/{}/", suite_run.night));
     let content = html! {
         p.crumbs { a href={ "/nights?suite=" (encoded(suite)) } { "Suite runs of " (suite_run.name) } " / " (suite_run.night) }

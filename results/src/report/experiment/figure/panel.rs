@@ -53,12 +53,12 @@ pub(in crate::report::experiment) fn font(size: u32) -> TextStyle<'static> {
 }
 
 impl Columns {
-    pub fn column_width(&self) -> u32 {
+    pub(crate) fn column_width(&self) -> u32 {
         (self.width - MARGINS) / self.labels.len() as u32
     }
 
     /// Returns the height of a panel besides its plot.
-    pub fn panel_margin(&self) -> u32 {
+    pub(crate) fn panel_margin(&self) -> u32 {
         let has_curves = self.curves.iter().any(|curve| !curve.is_empty());
         TITLE_HEIGHT + AXIS_HEIGHT + if has_curves { CURVE_HEIGHT } else { 0 }
     }
@@ -69,7 +69,7 @@ impl Columns {
 }
 
 impl Series {
-    pub fn all_values(&self) -> impl Iterator<Item = f64> {
+    pub(crate) fn all_values(&self) -> impl Iterator<Item = f64> {
         self.values
             .iter()
             .chain(self.samples.iter().flatten())
@@ -142,7 +142,7 @@ impl<'a, 'b: 'a> Panel<'a, 'b> {
     }
 
     /// Draws a box with two lines of text around a point.
-    pub fn tile(
+    pub(crate) fn tile(
         &mut self,
         (x, y): (f64, f64),
         (fill, ink): (RGBColor, RGBColor),

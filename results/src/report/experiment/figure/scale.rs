@@ -16,7 +16,7 @@ pub(in crate::report::experiment) struct Scale {
 
 impl Scale {
     /// Returns an axis with a tick at each of `count` places, and room for `extra` more.
-    pub fn places(count: usize, extra: f64) -> Self {
+    pub(crate) fn places(count: usize, extra: f64) -> Self {
         Self {
             range: -0.5..count as f64 - 0.5 + extra,
             ticks: (0..count).map(|place| place as f64).collect(),
@@ -25,7 +25,7 @@ impl Scale {
     }
 
     /// Returns a linear axis from just below 0 to just above `max`.
-    pub fn linear(max: f64) -> Self {
+    pub(crate) fn linear(max: f64) -> Self {
         if max <= 0.0 {
             return Self {
                 range: -0.3..1.0,
@@ -45,7 +45,7 @@ impl Scale {
     }
 
     /// Returns a logarithmic axis that includes the positive values, or 1 if there are none.
-    pub fn logarithmic(values: impl Iterator<Item = f64>) -> Self {
+    pub(crate) fn logarithmic(values: impl Iterator<Item = f64>) -> Self {
         let values = Vec::from_iter(values.filter(|value| *value >= 1e-6));
         let extreme =
             |choose: fn(f64, f64) -> f64| values.iter().copied().reduce(choose).unwrap_or(1.0);
