@@ -1,7 +1,7 @@
 //! The loop of every experiment: ask the [`queue`] for the next trial, measure it, and record it.
 //!
-//! A command only builds an [`Experiment`] and provides a [`Measure`]. [`runs`] measures cells in checked runs, for sweeps and
-//! tunings alike. A trial counts once its line is on disk, so an interrupted experiment resumes from those lines.
+//! A command only builds an [`Experiment`] and provides a [`Measure`]. [`checked_run`] measures cells in runs whose
+//! clients are checked, and [`crash`] by crashing clones of a state. A trial counts once its line is on disk, so an interrupted experiment resumes from those lines.
 //!
 //! A trial that is cut short is dropped, unless it has proved a violation. One that the machine has spoilt is no attempt of its cell.
 

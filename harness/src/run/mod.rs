@@ -1,5 +1,8 @@
 //! A single run, from its spec to its verdict. Start at `run_phases`, which lists the phases.
 //!
+//! [`environment`] provides the machines, [`load`] drives the clients, [`observe`] watches the servers, and [`checks`] gives
+//! the verdicts.
+//!
 //! The run directory is written as the run progresses, so even an aborted run can be checked later with `shakedown
 //! analyze`.
 

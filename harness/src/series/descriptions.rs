@@ -1,6 +1,6 @@
-//! Ties a campaign to the descriptions that it started with, so that a resume does not mix the runs of two different stores.
+//! Ties a series to the descriptions that it started with, so that a resume does not mix the runs of two different stores.
 //!
-//! The campaign's directory gets the hash of each description and of the files that it names. The server program has a check of
+//! The directory of the series gets the hash of each description and of the files that it names. The server program has a check of
 //! its own, [`same_program`](super::same_program), because `--binary` can supply the original from another path.
 
 use crate::exit::{At as _, Result};
@@ -34,7 +34,7 @@ struct Hashed {
     sha256: String,
 }
 
-/// Refuses to continue the campaign in a locked directory if one of its descriptions has changed. A campaign that has no hashes
+/// Refuses to continue the series in a locked directory if one of its descriptions has changed. A series that has no hashes
 /// yet, because it is new or an earlier release began it, gets those of `specs`.
 pub(crate) fn pin<'a>(
     directory: &Path,
@@ -63,7 +63,7 @@ pub(crate) fn hashes(spec: &TestSpec) -> Vec<String> {
     sources([spec]).iter().filter_map(Source::hash).collect()
 }
 
-/// Returns the hashes of the parts of a campaign, for [`Merged::write`]. Refuses parts whose descriptions differ.
+/// Returns the hashes of the parts of a series, for [`Merged::write`]. Refuses parts whose descriptions differ.
 pub(crate) fn merge(parts: &[PathBuf]) -> Result<Merged> {
     let mut all: Vec<Hashed> = Vec::new();
     for part in parts {
@@ -81,7 +81,7 @@ pub(crate) fn merge(parts: &[PathBuf]) -> Result<Merged> {
     Ok(Merged(all))
 }
 
-/// The hashes that the parts of a campaign agree on.
+/// The hashes that the parts of a series agree on.
 pub(crate) struct Merged(Vec<Hashed>);
 
 impl Merged {

@@ -1,15 +1,8 @@
-//! Campaigns: commands that execute many runs and can be interrupted and resumed.
+//! What the commands that execute a series of runs share: suites, experiments, explorations, shrinking and bisection.
 //!
-//! | campaign | what it runs | what it records |
-//! |---|---|---|
-//! | [`suite`] | a list of tests | a line per run, the history of all suite runs, the failing seeds |
-//! | `experiment` | variants under faults; [`sweep`] builds one from a grid, [`tune`] from a pilot, and [`compare`] from its sides | a line per trial |
-//! | [`shrink`] | smaller versions of a failing run | a line per run |
-//! | [`bisect`] | one test against several versions of a store | a line per run |
-//! | `explore` | rounds of crashes at file operations | a line per round and per finding |
-//!
-//! [`merge`] combines a campaign that was split across several machines, one [`part`] each. A run counts once its line
-//! is on disk, and an interrupted campaign resumes from those lines, unless its program or its `descriptions` have changed. This module holds the code that campaigns share.
+//! A series has a locked directory. A run counts once its line is on disk, and an interrupted series resumes from those
+//! lines, unless its program or its [`descriptions`] have changed. Several machines can each run one [`part`]. [`vary`]
+//! changes the fields of a spec, and the [`reducer`] makes a failure smaller.
 
 pub(crate) mod blame;
 pub(crate) mod descriptions;
@@ -43,15 +36,15 @@ pub fn stamp(time: jiff::Timestamp) -> String {
     time.strftime("%Y%m%dT%H%M%SZ").to_string()
 }
 
-/// The empty directory of a new campaign. No other process uses it.
+/// The empty directory of a new series. No other process uses it.
 pub struct NewDir {
     pub path: PathBuf,
-    /// The command that resumes the campaign.
+    /// The command that resumes the series.
     pub resume: String,
     pub lock: DirLock,
 }
 
-/// Creates and locks the directory of a new campaign.
+/// Creates and locks the directory of a new series.
 pub fn new_dir(
     runs: &Path,
     command: &str,
@@ -126,7 +119,7 @@ pub fn same_program(
     }
 }
 
-/// Like [`same_program`], for a program on this machine that is to continue a campaign. After an upgrade of shakedown, the
+/// Like [`same_program`], for a program on this machine that is to continue a series. After an upgrade of shakedown, the
 /// `strata` of the earlier release stands in for its built-in one.
 pub(crate) fn can_continue_with(
     dir: &Path,
@@ -149,7 +142,7 @@ impl ConsecutiveErrors {
     /// This many consecutive errors indicate a persistent problem.
     const MAX_CONSECUTIVE: u32 = 3;
 
-    /// Records whether a run could be executed, and returns whether the campaign should give up.
+    /// Records whether a run could be executed, and returns whether the series should give up.
     pub fn should_stop(&mut self, executed: bool) -> bool {
         self.0 = if executed { 0 } else { self.0 + 1 };
         self.0 >= Self::MAX_CONSECUTIVE

@@ -1,4 +1,4 @@
-//! `--part 2/8`: the share of a campaign that one of several machines runs.
+//! `--part 2/8`: the share of a series that one of several machines runs.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;

@@ -52,7 +52,7 @@ pub fn run(args: &Report) -> Result<u8> {
     Ok(VALID)
 }
 
-/// Writes the reports of a campaign, and returns its document and its page. Returns `None` for any other directory.
+/// Writes the reports of a series, and returns its document and its page. Returns `None` for any other directory.
 fn campaign(path: &Path) -> Result<Option<(Document, PathBuf)>> {
     let write = |reports: Reports| reports.write().map(|()| reports.document);
     let document = if Store::exists_at(path) {

@@ -22,7 +22,7 @@ pub struct RunExecutor {
     directory: PathBuf,
     runs: PathBuf,
     binary: Option<PathBuf>,
-    /// The server program when the campaign started.
+    /// The server program when the series started.
     program: Option<Program>,
     finished: u32,
     overhead: Duration,
@@ -126,7 +126,7 @@ impl RunExecutor {
         overhead: Duration,
     ) -> Result<Vec<Trial>> {
         self.errors = ConsecutiveErrors::default();
-        // If the program was rebuilt during the campaign, the results would mix two builds.
+        // If the program was rebuilt during the series, the results would mix two builds.
         let (directory, now) = (checked.folder.path(), &checked.recorded.run.program);
         can_continue_with(directory, &self.program, now, "this run is discarded")
             .map_err(Failure::harness)?;

@@ -1,4 +1,4 @@
-//! Determines which campaign a run belongs to, and whether it may be compared.
+//! Determines which series a run belongs to, and whether it may be compared.
 //!
 //! Runs of a sweep are identified by their fault and settings, not by their cell number or their random duration.
 //! Among the runs of a suite, only the planned ones count, because reruns and corpus seeds were selected for failing.

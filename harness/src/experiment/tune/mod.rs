@@ -1,7 +1,7 @@
 //! Tuning: plans an experiment that fits into the time, and measures its cells.
 //!
-//! [`design`] chooses the variants and the cells, and `trials` measures them: in checked runs, or through `restarts`, which crashes
-//! clones of a state with the help of `mirror`, `cache` and `page_cache`. `setup` builds the experiment before and after the pilot.
+//! [`design`] chooses the variants and the cells, and `trials` measures them: in checked runs, or in crash trials.
+//! `setup` builds the experiment before and after the pilot.
 
 pub mod design;
 pub(crate) mod setup;

@@ -3,8 +3,8 @@
 //! 1. A spec holds references in place of secrets ([`TestSpec::conceal_secrets`]), and so does the run's copy of the
 //!    description. [`text::secrets`] explains references.
 //! 2. Responses and log lines are masked when they are read. When a run ends, so are the files that its servers have
-//!    written ([`redact_run`]). Later commands therefore need no secret to check it or to share it.
-//! 3. A run leaves this machine only through a [`SharedRun`], which withholds [`private_files`], and makes up for
+//!    written (`redact_run`). Later commands therefore need no secret to check it or to share it.
+//! 3. A run leaves this machine only through a `SharedRun`, which withholds [`private_files`], and makes up for
 //!    the first two steps if the run was killed or is of an earlier release.
 
 pub(crate) mod private_files;
