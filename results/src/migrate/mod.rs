@@ -13,6 +13,7 @@
 
 mod blame;
 mod definitions;
+mod fault_kinds;
 mod finding;
 mod repeat;
 mod run;
@@ -23,6 +24,7 @@ mod unnumbered;
 
 pub(crate) use blame::cause_of_failure;
 pub use definitions::Definitions;
+pub use fault_kinds::requested_faults;
 pub(crate) use finding::kind_and_error;
 pub use run::run;
 pub use spec::RENAMED_SPEC_FIELDS;

@@ -142,6 +142,7 @@ fn check_and_measure(
         ledgers,
         method: stored.method,
     };
+    results::migrate::requested_faults(&mut recorded.run.nemesis, &recorded.faults);
     recorded.run.deadline_s = stored.spec.deadline.0.as_secs_f64();
     if recorded.marks.end == 0 {
         // The last requests never reached the history, so it would seem to fall short of its rate.
