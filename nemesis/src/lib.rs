@@ -3,7 +3,7 @@
 //! A [`Schedule`] generates a [`FaultPlan`] from a seed: kinds of fault, targets by role, and times. [`execute`] runs it. For
 //! each fault it queries the cluster ([`View`]), lets the fault's `Nemesis` select its targets, records the intent
 //! ([`FaultJournal`]), injects, waits and heals, and reports every step to an [`Observer`]. A fault that cannot prove its
-//! effect has failed. Each [`Kind`] of fault has one file with its definition in the directory `faults/`. A [`scenario`]
+//! effect has failed. Each [`FaultKind`] of fault has one file with its definition in the directory `faults/`. A [`scenario`]
 //! scripts faults by the state of the cluster instead of by time, and [`explore`] chooses scenarios and their crash points.
 //!
 //! | directory | job |
@@ -33,7 +33,7 @@ mod stream;
 mod fakes;
 
 pub use breach::{Breach, BreachKind};
-pub use checker::history::faults::FaultKind as Kind;
+pub use checker::history::faults::FaultKind;
 pub use cleanup::heal::{HealReport, heal};
 pub use cleanup::journal::{FaultJournal, PROCESSES_FILE, ProcessJournal};
 pub use cluster::context::{Clock, Context};

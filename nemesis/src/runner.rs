@@ -18,7 +18,8 @@ mod targeting;
 use crate::cluster::context::Context;
 use crate::explore::Explorer;
 use crate::{
-    Breach, Error, FaultJournal, FaultPlan, Kind, Result, ScheduledFault, Supervisor, Target, View,
+    Breach, Error, FaultJournal, FaultKind, FaultPlan, Result, ScheduledFault, Supervisor, Target,
+    View,
 };
 use checker::history::faults::FaultRecord;
 use futures::future::join_all;
@@ -330,7 +331,7 @@ impl<'a> Run<'a> {
         let mut notified = false;
         loop {
             let view = View::take(self.ctx).await;
-            let is_due = fault.awaits_transient() || fault.kind == Kind::Join;
+            let is_due = fault.awaits_transient() || fault.kind == FaultKind::Join;
             let Some(reason) = view.why_unhealthy().filter(|_| !is_due) else {
                 return Ok(Some(view));
             };
@@ -458,7 +459,7 @@ impl<'a> Run<'a> {
             && still_unhealed
                 .iter()
                 .flatten()
-                .any(|(active, _)| active.fault.kind == Kind::LoseEverything);
+                .any(|(active, _)| active.fault.kind == FaultKind::LoseEverything);
         let mut unhealed = match still_unhealed {
             Ok(still_unhealed) => still_unhealed
                 .iter()

@@ -78,7 +78,7 @@ pub(super) fn describe(
         finding.last_operations = proof_strings(record, "last_operations");
         finding.operation = proof_string(record, "operation");
     }
-    let power_losses = effective().filter(|record| record.kind == nemesis::Kind::PowerLoss);
+    let power_losses = effective().filter(|record| record.kind == nemesis::FaultKind::PowerLoss);
     let power_losses = Vec::from_iter(power_losses.rev());
     finding.lost_operations = evidence(&power_losses, "lost_operations");
     finding.unsynced_files = evidence(&power_losses, "unsynced_files");

@@ -177,7 +177,7 @@ fn own_names(spec: &TestSpec) -> Vec<&'static str> {
 
 /// Returns the excluded fault kinds, tasks, traffic and scenarios in the form that the header stores, or an error if one of them cannot be excluded.
 pub(crate) fn excluded_faults(names: &[String], spec: &TestSpec) -> Result<Vec<String>> {
-    let excludable = Explorer::EXCLUDABLE.map(nemesis::Kind::name);
+    let excludable = Explorer::EXCLUDABLE.map(nemesis::FaultKind::name);
     let own = own_names(spec);
     for name in names {
         if !excludable

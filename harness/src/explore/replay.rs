@@ -5,7 +5,7 @@ use crate::spec::{Setting, Span, TestSpec};
 use itertools::Itertools;
 use nemesis::explore::{Action, Episode, Site, WARM_UP};
 use nemesis::scenario::{Scenario, ScenarioVariant};
-use nemesis::{Kind, ScheduledFault};
+use nemesis::{FaultKind, ScheduledFault};
 use results::explore::NO_FAULTS;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -83,7 +83,7 @@ impl Replay {
     }
 
     pub fn loses_power(&self) -> bool {
-        self.scenario.kinds().contains(&Kind::PowerLoss)
+        self.scenario.kinds().contains(&FaultKind::PowerLoss)
     }
 
     /// Returns the name of the harshest conditions among its faults, or else their kinds.
@@ -93,17 +93,21 @@ impl Replay {
         let injected = self.hits().last().map(|(_, action)| action.kind());
         let mut others = kinds
             .iter()
-            .filter(|kind| **kind != Kind::Transfer || kinds.len() == 1);
+            .filter(|kind| **kind != FaultKind::Transfer || kinds.len() == 1);
         let others = results::amounts::or_else(others.join(", "), "no-fault");
         let is_at_request = self
             .hits()
             .last()
             .is_some_and(|(site, _)| site.point.request().is_some());
-        let errors = [Kind::DiskError, Kind::DiskFull, Kind::RequestError];
+        let errors = [
+            FaultKind::DiskError,
+            FaultKind::DiskFull,
+            FaultKind::RequestError,
+        ];
         let has_errors = errors.iter().any(|kind| kinds.contains(kind));
         match self.filesystem {
-            _ if injected == Some(Kind::RequestError) => "request-error",
-            _ if is_at_request && injected == Some(Kind::DiskSlow) => "slow-request",
+            _ if injected == Some(FaultKind::RequestError) => "request-error",
+            _ if is_at_request && injected == Some(FaultKind::DiskSlow) => "slow-request",
             _ if has_errors => "io-error",
             Some(level) if self.loses_power() => level.name(),
             _ if self.scenario.tears_writes() => "torn-write",
@@ -160,7 +164,7 @@ impl Replay {
         }
         // Without the fault, the spec would get a rolling upgrade.
         spec.upgrade_to
-            .take_if(|_| !self.scenario.kinds().contains(&Kind::Upgrade));
+            .take_if(|_| !self.scenario.kinds().contains(&FaultKind::Upgrade));
         (spec.name, spec.nemesis, spec.schedule) = ("finding".into(), Vec::new(), Vec::new());
         spec
     }
@@ -254,9 +258,9 @@ impl Replay {
         let with_faults = |change, kind| self.with_power_losses_as(change, kind);
         let with_filesystem = |change, level| self.variant(change, self.scenario.clone(), level);
         let variants = [
-            Some(with_faults(NO_POWER_LOSS, Kind::Kill)),
+            Some(with_faults(NO_POWER_LOSS, FaultKind::Kill)),
             (self.scenario.tears_writes())
-                .then(|| with_faults("no torn writes and no lost names", Kind::PowerLoss)),
+                .then(|| with_faults("no torn writes and no lost names", FaultKind::PowerLoss)),
             (self.filesystem.is_some()).then(|| with_filesystem("no lost names", None)),
             (self.filesystem == Some(Filesystem::Posix))
                 .then(|| with_filesystem("the file system `ordered`", Some(Filesystem::Ordered))),
@@ -267,7 +271,7 @@ impl Replay {
     /// Returns the variant with a kill at each I/O error. Most servers exit at one, which may be all that matters.
     pub fn without_errors(&self) -> Vec<Variant> {
         let scenario = self.scenario.replacing_hits(|site, action| {
-            let is_error = matches!(action.kind(), Kind::DiskError | Kind::DiskFull)
+            let is_error = matches!(action.kind(), FaultKind::DiskError | FaultKind::DiskFull)
                 && site.point.request().is_none();
             is_error.then(|| (site.point.clone(), Action::Kill))
         });
@@ -286,7 +290,7 @@ impl Replay {
             .scenario
             .kinds()
             .iter()
-            .all(|kind| *kind == Kind::Transfer)
+            .all(|kind| *kind == FaultKind::Transfer)
         {
             variant = self.without_faults();
         }
@@ -315,7 +319,7 @@ impl Replay {
         variant
     }
 
-    pub fn with_power_losses_as(&self, change: &str, kind: Kind) -> Variant {
+    pub fn with_power_losses_as(&self, change: &str, kind: FaultKind) -> Variant {
         self.variant(change, self.scenario.with_power_losses_as(kind), None)
     }
 

@@ -21,7 +21,7 @@ use crate::spec::load::{LoadRule, RECOVERING};
 use crate::spec::{Adaptable, Background, Setting, Size, Span, TestSpec};
 use kinds::{RoundKind, Writes};
 use nemesis::explore::Explorer;
-use nemesis::{Kind, Stream};
+use nemesis::{FaultKind, Stream};
 use results::explore::Exploration;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -29,16 +29,16 @@ use systems::System;
 use testbed::disk::Filesystem;
 
 /// The other faults, if the spec names none. Faults that damage data or need an archive must be requested explicitly.
-const OTHER_FAULTS: [Kind; 9] = [
-    Kind::Kill,
-    Kind::Pause,
-    Kind::Partition,
-    Kind::PowerLoss,
-    Kind::Members,
-    Kind::SlowLink,
-    Kind::DiskSlow,
-    Kind::Hold,
-    Kind::Wipe,
+const OTHER_FAULTS: [FaultKind; 9] = [
+    FaultKind::Kill,
+    FaultKind::Pause,
+    FaultKind::Partition,
+    FaultKind::PowerLoss,
+    FaultKind::Members,
+    FaultKind::SlowLink,
+    FaultKind::DiskSlow,
+    FaultKind::Hold,
+    FaultKind::Wipe,
 ];
 /// Rounds cycle through these: their largest values, and whether the load goes on during recoveries.
 const LOADS: [(ValueSize, bool); 6] = [
@@ -135,7 +135,11 @@ pub(crate) fn base_spec(mut spec: TestSpec) -> Result<TestSpec> {
             "nemesis: `{entry}` is a scenario. Add its file to an exploration with --scenario, or select it with --only"
         )));
     }
-    if let Some(name) = spec.nemesis.iter().find(|name| *name == Kind::Join.name()) {
+    if let Some(name) = spec
+        .nemesis
+        .iter()
+        .find(|name| *name == FaultKind::Join.name())
+    {
         return Err(Failure::usage(format!(
             "nemesis: an exploration begins with a whole cluster, so it cannot have `{name}`. With `wipe`, it crashes servers while they join"
         )));
@@ -196,7 +200,7 @@ struct Draft<'a> {
     checked: ValidatedTest,
     special: Option<&'static RoundKind>,
     /// The other faults that the round may have.
-    faults: Vec<Kind>,
+    faults: Vec<FaultKind>,
     has_rare_snapshots: bool,
 }
 
@@ -292,10 +296,12 @@ impl Draft<'_> {
         };
         self.faults = self.checked.available(&requested, request.environment)?;
         // Only a round can find out whether the kernels of other machines have netem.
-        let may_lack_netem =
-            !request.is_local() && !request.explorer.is_known_to_be_available(Kind::SlowLink);
+        let may_lack_netem = !request.is_local()
+            && !request
+                .explorer
+                .is_known_to_be_available(FaultKind::SlowLink);
         if has_default_faults && may_lack_netem {
-            self.faults.retain(|kind| *kind != Kind::SlowLink);
+            self.faults.retain(|kind| *kind != FaultKind::SlowLink);
         }
         Ok(())
     }
@@ -304,7 +310,7 @@ impl Draft<'_> {
         self.special = RoundKind::due(self);
         (self.kind().apply)(&mut self.spec);
         if self.kind().restores() {
-            self.faults = vec![Kind::LoseEverything];
+            self.faults = vec![FaultKind::LoseEverything];
         }
         if self.spec.nodes != self.request.base.nodes {
             self.request.explorer.mark_as_resized();
@@ -334,7 +340,7 @@ impl Draft<'_> {
         let faults = self.faults.iter();
         let drawn = faults
             .filter(|fault| self.stream.coin() || has_no_points || needs.kinds.contains(fault));
-        self.spec.nemesis = drawn.map(Kind::to_string).collect();
+        self.spec.nemesis = drawn.map(FaultKind::to_string).collect();
     }
 
     fn draw_load(&mut self) {

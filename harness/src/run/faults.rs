@@ -133,10 +133,12 @@ pub fn write_replay(
     // Keep the node names fixed, because each server is upgraded exactly once, and the last node is the one that joins
     // late.
     let faults = &mut replay.spec.schedule;
-    if faults
-        .iter()
-        .any(|planned| matches!(planned.kind, nemesis::Kind::Upgrade | nemesis::Kind::Join))
-    {
+    if faults.iter().any(|planned| {
+        matches!(
+            planned.kind,
+            nemesis::FaultKind::Upgrade | nemesis::FaultKind::Join
+        )
+    }) {
         faults
             .iter_mut()
             .for_each(|planned| planned.details.led_by = None);
@@ -194,7 +196,8 @@ struct StepForwarder {
 impl StepForwarder {
     fn inform_probers(&self, record: &FaultRecord) {
         let Listeners { recent, heals, .. } = &self.listeners;
-        if record.kind == nemesis::Kind::Partition && record.hit_leader && !record.hit_majority {
+        if record.kind == nemesis::FaultKind::Partition && record.hit_leader && !record.hit_majority
+        {
             match record.step {
                 Step::Effective => recent.set_isolated_leader(record.leader.clone()),
                 _ => recent.set_isolated_leader(None),

@@ -2,7 +2,7 @@
 
 use crate::exit::{Failure, Result};
 use crate::spec::{Span, TestSpec};
-use nemesis::{FaultPlan, Kind, Schedule, Target};
+use nemesis::{FaultKind, FaultPlan, Schedule, Target};
 use std::time::Duration;
 use systems::System;
 
@@ -12,7 +12,7 @@ pub(super) const OTHER_FAULTS_TIME: Span = Span(Duration::from_secs(120));
 /// Returns the plan of an exploration's round: its length, and the faults to mix in.
 pub(super) fn other_faults(
     spec: &TestSpec,
-    kinds: &[Kind],
+    kinds: &[FaultKind],
     seed: u64,
     system: &dyn System,
 ) -> Result<FaultPlan> {
@@ -33,7 +33,7 @@ pub(super) fn other_faults(
 /// Like [`fault_plan`], but adapts the generated faults to the system.
 pub(crate) fn plan_for(
     spec: &TestSpec,
-    kinds: &[Kind],
+    kinds: &[FaultKind],
     seed: u64,
     system: &dyn System,
 ) -> Result<FaultPlan> {
@@ -46,7 +46,7 @@ pub(crate) fn plan_for(
 
 /// Returns the fault plan: the spec's schedule, or else one generated from the seed. Rejects a plan that cannot be
 /// followed.
-pub(crate) fn fault_plan(spec: &TestSpec, kinds: &[Kind], seed: u64) -> Result<FaultPlan> {
+pub(crate) fn fault_plan(spec: &TestSpec, kinds: &[FaultKind], seed: u64) -> Result<FaultPlan> {
     if !spec.schedule.is_empty() {
         let mut plan = FaultPlan::from_faults(seed, spec.nodes, spec.time.0, &spec.schedule);
         plan.check()
@@ -77,19 +77,19 @@ pub(crate) fn fault_plan(spec: &TestSpec, kinds: &[Kind], seed: u64) -> Result<F
 }
 
 /// Returns the kind and the target of a fault that is named as in `--after`.
-pub(crate) fn targeted_fault(name: &str) -> Option<(Kind, Target)> {
+pub(crate) fn targeted_fault(name: &str) -> Option<(FaultKind, Target)> {
     match name {
-        "kill-leader" => Some((Kind::Kill, Target::Leader)),
-        "kill-follower" => Some((Kind::Kill, Target::Follower)),
-        "kill-all" => Some((Kind::Kill, Target::All)),
-        "pause-leader" => Some((Kind::Pause, Target::Leader)),
+        "kill-leader" => Some((FaultKind::Kill, Target::Leader)),
+        "kill-follower" => Some((FaultKind::Kill, Target::Follower)),
+        "kill-all" => Some((FaultKind::Kill, Target::All)),
+        "pause-leader" => Some((FaultKind::Pause, Target::Leader)),
         _ => None,
     }
 }
 
 /// Gives the generated faults of a kind, in turn, the targets that its names have. The kind's own name keeps the drawn target.
 fn apply_targets(plan: &mut FaultPlan, names: &[String]) {
-    for kind in [Kind::Kill, Kind::Pause] {
+    for kind in [FaultKind::Kill, FaultKind::Pause] {
         let mut targets = Vec::new();
         for name in names {
             match targeted_fault(name) {
@@ -130,7 +130,7 @@ mod tests {
             assert_eq!(spec == built_in, description.defaults.is_empty());
             spec.adapt_to(Some(description)).unwrap();
             spec.validate().unwrap();
-            let plan = fault_plan(&spec, &[nemesis::Kind::Kill], 1).unwrap();
+            let plan = fault_plan(&spec, &[nemesis::FaultKind::Kill], 1).unwrap();
             plan.check().unwrap();
             assert!(
                 plan.faults[2].duration_ms >= 800 * u64::from(spec.fault_time_scale.unwrap_or(1))

@@ -12,7 +12,7 @@ use crate::spec::TestSpec;
 use futures::future::try_join_all;
 use nemesis::explore::Explorer;
 use nemesis::scenario::{LoadControl, Scenario};
-use nemesis::{Capabilities, Clock, Context, FaultPlan, Kind, ProcessJournal};
+use nemesis::{Capabilities, Clock, Context, FaultKind, FaultPlan, ProcessJournal};
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
@@ -128,7 +128,7 @@ impl ValidatedTest {
         }
         if let Some(explorer) = &explorer {
             // Only scenarios upgrade the servers of a round.
-            kinds.retain(|kind| *kind != Kind::Upgrade);
+            kinds.retain(|kind| *kind != FaultKind::Upgrade);
             let forbidden = spec
                 .upgrade_once
                 .then(|| nemesis::explore::ROLLBACK.to_owned());
@@ -147,7 +147,7 @@ impl ValidatedTest {
         }
         // Crash points need simulated disks, whatever the faults are.
         if scenario.map_or(explorer.is_some(), |scenario| scenario.uses_crash_points()) {
-            kinds.push(Kind::DiskError);
+            kinds.push(FaultKind::DiskError);
         }
         let workload = workload::by_names(&spec.workloads)?;
         // Use a separate instance, because a workload remembers the operations that it has generated.
@@ -220,7 +220,7 @@ async fn open_environment(
 async fn provision(
     environment: &dyn Environment,
     system: &dyn System,
-    kinds: &[Kind],
+    kinds: &[FaultKind],
     spec: &TestSpec,
     explorer: Option<&Explorer>,
 ) -> nemesis::Result<()> {
@@ -253,7 +253,7 @@ async fn provision(
             environment.mount_shared_disk(&directory).await?;
         }
     }
-    if kinds.contains(&Kind::Clock) {
+    if kinds.contains(&FaultKind::Clock) {
         nodes.iter().try_for_each(|node| node.prepare_clock())?;
     }
     if nemesis::need_archive_disk(kinds)

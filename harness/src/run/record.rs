@@ -11,7 +11,7 @@ use crate::run::load::workload;
 use crate::spec::TestSpec;
 use crate::spec::secrets::Redaction;
 use crate::spec::stored::{BOOTS, SOURCES, SavedSpec};
-use nemesis::{FaultPlan, Kind};
+use nemesis::{FaultKind, FaultPlan};
 use results::{Deviation, Marks, Method, Run, RunDir};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -60,7 +60,7 @@ impl PreparedRun {
             seed: self.seed,
             system: self.system.name().to_owned(),
             workload: spec.workloads.join("+"),
-            nemesis: self.plan.kinds().iter().map(Kind::to_string).collect(),
+            nemesis: self.plan.kinds().iter().map(FaultKind::to_string).collect(),
             environment: self.environment_name().to_owned(),
             nodes: self.nodes().iter().map(NodeId::to_string).collect(),
             version: text::RELEASE.to_owned(),

@@ -3,14 +3,14 @@
 use crate::exit::{Failure, Result};
 use crate::spec::TestSpec;
 use checker::history::faults::{FaultRecord, Step};
-use nemesis::{Direction, Kind};
+use nemesis::{Direction, FaultKind};
 use results::amounts::pluralize;
 use systems::System;
 
 /// Adds the fault `upgrade` if the spec has `upgrade_to`. It replaces the default faults, and joins explicitly chosen
 /// ones.
 pub fn add_fault(spec: &mut TestSpec) {
-    let name = Kind::Upgrade.to_string();
+    let name = FaultKind::Upgrade.to_string();
     if spec.upgrade_to.is_some() && !spec.nemesis.contains(&name) && spec.scenario_entry().is_none()
     {
         if spec.is_automatic(crate::spec::Adaptable::Nemesis) {
@@ -30,7 +30,7 @@ pub fn offer(spec: &TestSpec, system: &dyn System) -> Result<()> {
             && spec
                 .schedule
                 .iter()
-                .all(|fault| fault.kind != Kind::Upgrade) =>
+                .all(|fault| fault.kind != FaultKind::Upgrade) =>
         {
             Err("the schedule has no fault `upgrade`".to_owned())
         }
@@ -72,7 +72,7 @@ pub(super) fn remark(run: &results::Run, faults: &[FaultRecord]) -> Option<Strin
     let count = |direction: Direction, step: Step| -> usize {
         let variant = nemesis::Variant::from(direction).to_string();
         let is_counted = |record: &&FaultRecord| {
-            record.step == step && record.kind == Kind::Upgrade && record.variant == variant
+            record.step == step && record.kind == FaultKind::Upgrade && record.variant == variant
         };
         let records = faults.iter().filter(is_counted);
         records.map(|record| record.targets.len()).sum()

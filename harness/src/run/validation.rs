@@ -12,7 +12,7 @@ use crate::spec::{Adaptable, Setting, Size, Span, TestSpec};
 use itertools::Itertools;
 use nemesis::explore::Explorer;
 use nemesis::scenario::Scenario;
-use nemesis::{Capabilities, Kind};
+use nemesis::{Capabilities, FaultKind};
 use results::Program;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -36,7 +36,7 @@ const MAX_LAG_SECONDS: u64 = 25;
 pub(crate) struct ValidatedTest {
     pub spec: TestSpec,
     pub system: Arc<dyn System>,
-    pub kinds: Vec<Kind>,
+    pub kinds: Vec<FaultKind>,
     /// Whether a fault that the environment lacks is left out instead of refused.
     pub skips_unavailable_faults: bool,
     /// For each default fault that is unavailable, the reason.
@@ -107,7 +107,7 @@ pub(crate) fn check_explorable(spec: TestSpec, binary: Option<PathBuf>) -> Resul
 pub(crate) fn why_impossible(
     spec: TestSpec,
     binary: Option<PathBuf>,
-    kind: Kind,
+    kind: FaultKind,
     environment: &str,
 ) -> Option<String> {
     match validate(spec, binary).and_then(|checked| checked.why_unavailable(kind, environment)) {
@@ -130,7 +130,7 @@ pub(crate) fn validate(mut spec: TestSpec, binary: Option<PathBuf>) -> Result<Va
     let environment_kind = requested_environment_kind(&spec)?;
     let described = systems::registry::described(&spec.system).map_err(Failure::usage)?;
     let scenario = spec.scenario()?;
-    let mut kinds: Vec<Kind> = match spec.schedule.as_slice() {
+    let mut kinds: Vec<FaultKind> = match spec.schedule.as_slice() {
         [] if scenario.is_some() => Vec::new(),
         [] => spec.nemesis.iter().map(|name| kind(name)).try_collect()?,
         faults => faults
@@ -240,7 +240,7 @@ pub(crate) fn validate(mut spec: TestSpec, binary: Option<PathBuf>) -> Result<Va
             "nemesis: archive needs a disk that all nodes share, as those of netns do",
         ));
     }
-    if kinds.contains(&Kind::Clock)
+    if kinds.contains(&FaultKind::Clock)
         && !environment_kind.is_remote()
         && described.and_then(Description::image_name).is_some()
     {
@@ -265,15 +265,15 @@ pub(crate) fn validate(mut spec: TestSpec, binary: Option<PathBuf>) -> Result<Va
         let has_indexes = system
             .monitor()
             .is_some_and(|monitor| monitor.reports_log_start());
-        if kinds.contains(&Kind::Lag) && !has_indexes {
-            kinds.retain(|kind| *kind != Kind::Lag);
+        if kinds.contains(&FaultKind::Lag) && !has_indexes {
+            kinds.retain(|kind| *kind != FaultKind::Lag);
             missing.push(format!(
                 "lag: {} does not report where its log begins, so this fault needs many writes; enable it with --nemesis lag",
                 system.name()
             ));
         }
         if is_maelstrom(described) {
-            kinds.retain(|kind| *kind != Kind::Kill);
+            kinds.retain(|kind| *kind != FaultKind::Kill);
             missing.push(format!(
                 "kill: {} is a Maelstrom program, which need not keep its state on disk; if it does, enable this fault with --nemesis",
                 system.name()
@@ -399,7 +399,7 @@ pub(crate) fn requested_environment_kind(spec: &TestSpec) -> Result<EnvironmentK
         .map_err(|error| Failure::usage(format!("env: {error}")))
 }
 
-fn kind(name: &str) -> Result<Kind> {
+fn kind(name: &str) -> Result<FaultKind> {
     if let Some((kind, _)) = super::plan::targeted_fault(name) {
         return Ok(kind);
     }
@@ -422,13 +422,13 @@ impl ValidatedTest {
 
     /// Returns the kinds of fault that a run uses in this environment, and the reasons why other default faults are
     /// unavailable.
-    pub fn faults_in(&self, environment: &str) -> Result<(Vec<Kind>, Vec<String>)> {
+    pub fn faults_in(&self, environment: &str) -> Result<(Vec<FaultKind>, Vec<String>)> {
         let (mut kinds, mut missing) = (self.kinds.clone(), self.missing.clone());
         if !self.skips_unavailable_faults {
             return Ok((kinds, missing));
         }
         if let Some(why) = why_lag_is_unavailable(&self.spec, self.system.as_ref()) {
-            kinds.retain(|kind| *kind != Kind::Lag);
+            kinds.retain(|kind| *kind != FaultKind::Lag);
             missing.push(why);
         }
         let capabilities = Capabilities {
@@ -442,7 +442,11 @@ impl ValidatedTest {
     }
 
     /// Returns those of these kinds of fault that are possible in this environment.
-    pub(crate) fn available(&self, kinds: &[Kind], environment: &str) -> Result<Vec<Kind>> {
+    pub(crate) fn available(
+        &self,
+        kinds: &[FaultKind],
+        environment: &str,
+    ) -> Result<Vec<FaultKind>> {
         let capabilities = Capabilities {
             name: environment.to_owned(),
             ..capabilities(&self.spec, requested_environment_kind(&self.spec)?)
@@ -451,7 +455,11 @@ impl ValidatedTest {
     }
 
     /// Returns why a kind of fault is impossible in this environment, if it is.
-    pub(crate) fn why_unavailable(&self, kind: Kind, environment: &str) -> Result<Option<String>> {
+    pub(crate) fn why_unavailable(
+        &self,
+        kind: FaultKind,
+        environment: &str,
+    ) -> Result<Option<String>> {
         let capabilities = Capabilities {
             name: environment.to_owned(),
             ..capabilities(&self.spec, requested_environment_kind(&self.spec)?)

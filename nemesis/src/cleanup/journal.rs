@@ -115,7 +115,7 @@ mod tests {
             fault: 1,
             step: Step::Intend,
             time: 5,
-            kind: crate::Kind::Kill,
+            kind: crate::FaultKind::Kill,
             traits: None,
             variant: String::new(),
             targets: vec!["n1".into()],

@@ -5,7 +5,7 @@ use crate::cluster::links::Shape;
 use crate::faults::hold::Packets;
 use crate::faults::power_loss::Survivors;
 use crate::names::named;
-use crate::{Kind, ScheduledFault, Stream, Target, Variant};
+use crate::{FaultKind, ScheduledFault, Stream, Target, Variant};
 use bucket::RequestFault;
 use testbed::disk::Point;
 
@@ -96,7 +96,7 @@ enum Victim {
 }
 
 struct Row {
-    kind: Kind,
+    kind: FaultKind,
     victim: Victim,
     applies_at: fn(&Site) -> bool,
     /// The operations at which it is tried first. A rename publishes a file and an unlink discards one, so a kill after them
@@ -120,23 +120,23 @@ impl Action {
         let is_unapplied = |site: &Site| !site.point.is_after_write_request();
         let commits = &["after PUT-if-absent", "after PUT-if-match"];
         match self {
-            Self::Kill | Self::WitnessKill => row(Kind::Kill, Server, |_| true, &["after rename", "after unlink", "after truncate"]),
-            Self::PowerLoss | Self::WitnessPowerLoss => row(Kind::PowerLoss, Server, |_| true, &["before sync", "before sync-dir"]),
-            Self::TornWrite | Self::WitnessTornWrite => row(Kind::PowerLoss, Server, unsynced, &["before sync"]),
-            Self::IoError | Self::WitnessIoError => row(Kind::DiskError, Server, before, &["before sync"]),
-            Self::PowerLossAll => row(Kind::PowerLoss, All, |site| site.phase != Phase::Election, &["before sync"]),
-            Self::NoSpace => row(Kind::DiskFull, Server, before, &["before write"]),
-            Self::Delay => row(Kind::DiskSlow, Server, before, &[]),
-            Self::KillSender => row(Kind::Kill, Sender, catch_up, &["after write"]),
-            Self::CutLink => row(Kind::Partition, Links(Shape::One.into()), catch_up, &[]),
-            Self::HoldLink => row(Kind::Hold, Links(Packets::Incoming.into()), catch_up, &[]),
-            Self::KillAll => row(Kind::Kill, All, |_| false, &[]),
-            Self::Hold => row(Kind::DiskSlow, Server, before, &["before rename", "before sync"]),
-            Self::HoldRequest => row(Kind::DiskSlow, Server, is_unapplied, &["before PUT", "before PUT-if-absent", "before PUT-if-match"]),
-            Self::HoldUpload => row(Kind::DiskSlow, Server, before, &[]),
-            Self::HoldResponse => row(Kind::RequestError, Server, is_write_done, commits),
-            Self::ServerError | Self::Reset => row(Kind::RequestError, Server, |_| true, commits),
-            Self::UploadTimeout | Self::Conflict | Self::ErrorIn200 | Self::Throttle | Self::CutBody | Self::LateEffect => row(Kind::RequestError, Server, |_| true, &[]),
+            Self::Kill | Self::WitnessKill => row(FaultKind::Kill, Server, |_| true, &["after rename", "after unlink", "after truncate"]),
+            Self::PowerLoss | Self::WitnessPowerLoss => row(FaultKind::PowerLoss, Server, |_| true, &["before sync", "before sync-dir"]),
+            Self::TornWrite | Self::WitnessTornWrite => row(FaultKind::PowerLoss, Server, unsynced, &["before sync"]),
+            Self::IoError | Self::WitnessIoError => row(FaultKind::DiskError, Server, before, &["before sync"]),
+            Self::PowerLossAll => row(FaultKind::PowerLoss, All, |site| site.phase != Phase::Election, &["before sync"]),
+            Self::NoSpace => row(FaultKind::DiskFull, Server, before, &["before write"]),
+            Self::Delay => row(FaultKind::DiskSlow, Server, before, &[]),
+            Self::KillSender => row(FaultKind::Kill, Sender, catch_up, &["after write"]),
+            Self::CutLink => row(FaultKind::Partition, Links(Shape::One.into()), catch_up, &[]),
+            Self::HoldLink => row(FaultKind::Hold, Links(Packets::Incoming.into()), catch_up, &[]),
+            Self::KillAll => row(FaultKind::Kill, All, |_| false, &[]),
+            Self::Hold => row(FaultKind::DiskSlow, Server, before, &["before rename", "before sync"]),
+            Self::HoldRequest => row(FaultKind::DiskSlow, Server, is_unapplied, &["before PUT", "before PUT-if-absent", "before PUT-if-match"]),
+            Self::HoldUpload => row(FaultKind::DiskSlow, Server, before, &[]),
+            Self::HoldResponse => row(FaultKind::RequestError, Server, is_write_done, commits),
+            Self::ServerError | Self::Reset => row(FaultKind::RequestError, Server, |_| true, commits),
+            Self::UploadTimeout | Self::Conflict | Self::ErrorIn200 | Self::Throttle | Self::CutBody | Self::LateEffect => row(FaultKind::RequestError, Server, |_| true, &[]),
         }
     }
 
@@ -201,7 +201,7 @@ impl Action {
     }
 
     /// Returns the kind of fault that injects it.
-    pub fn kind(self) -> Kind {
+    pub fn kind(self) -> FaultKind {
         self.row().kind
     }
 
@@ -216,7 +216,7 @@ impl Action {
 
     /// Returns whether the action kills the server that is at the site.
     pub fn is_crash(self) -> bool {
-        matches!(self.kind(), Kind::Kill | Kind::PowerLoss) && !self.hits_transfer()
+        matches!(self.kind(), FaultKind::Kill | FaultKind::PowerLoss) && !self.hits_transfer()
     }
 
     /// Returns the same action without a hand-over.
@@ -242,7 +242,7 @@ impl Action {
     pub(crate) fn is_error(self) -> bool {
         matches!(
             self.kind(),
-            Kind::DiskError | Kind::DiskFull | Kind::RequestError
+            FaultKind::DiskError | FaultKind::DiskFull | FaultKind::RequestError
         )
     }
 
@@ -252,7 +252,8 @@ impl Action {
 
     /// Draws a fault that injects it. The caller adds the crash point.
     pub(crate) fn draw_fault(self, stream: &mut Stream) -> ScheduledFault {
-        let lasts = !matches!(self.kind(), Kind::Kill | Kind::PowerLoss) && !self.is_hold();
+        let lasts =
+            !matches!(self.kind(), FaultKind::Kill | FaultKind::PowerLoss) && !self.is_hold();
         let is_instant = self.needs_bucket() && !matches!(self, Self::Throttle | Self::LateEffect);
         let durations = if is_instant {
             &DURATIONS_MS[..1]

@@ -1,7 +1,7 @@
 //! The triggers of known bugs, which a round leaves out so that it can find others.
 
 use super::{Action, Phase};
-use crate::Kind;
+use crate::FaultKind;
 use crate::scenario::Scenario;
 use testbed::disk::Point;
 
@@ -14,7 +14,7 @@ pub struct Avoided {
     /// These are still made in the steady phase, in which other code passes the same points.
     pub injections_in_recovery: Vec<(Action, Point)>,
     pub torn_writes: bool,
-    pub kinds: Vec<Kind>,
+    pub kinds: Vec<FaultKind>,
     pub tasks: Vec<String>,
     pub scenarios: Vec<String>,
     /// The scenarios that lead to these are left out too.

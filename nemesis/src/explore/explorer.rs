@@ -7,7 +7,7 @@ use super::pace::Pace;
 use super::scheduler::Scheduler;
 use super::sites::Sites;
 use super::{Action, Avoided, Episode, Hit, RoundLog, RoundNeeds, Site, TargetState};
-use crate::Kind;
+use crate::FaultKind;
 use crate::scenario::draw::SnapshotRate;
 use crate::scenario::{LoadControl, Scenario};
 use parking_lot::{Mutex, MutexGuard};
@@ -39,7 +39,7 @@ pub(crate) struct State {
     /// Whether it only repeats one scenario, as a test does.
     pub is_repeating: bool,
     /// The kinds of fault that every round leaves out.
-    pub excluded: Vec<Kind>,
+    pub excluded: Vec<FaultKind>,
     /// The maintenance tasks that have been performed, each with whether it has sites of its own.
     pub tasks: BTreeMap<String, bool>,
     /// How often each scenario has started each task.
@@ -170,20 +170,20 @@ impl Explorer {
     }
 
     /// The kinds of fault that can be excluded. Kills and network faults are needed to reach all phases.
-    pub const EXCLUDABLE: [Kind; 4] = [
-        Kind::PowerLoss,
-        Kind::DiskError,
-        Kind::DiskFull,
-        Kind::DiskSlow,
+    pub const EXCLUDABLE: [FaultKind; 4] = [
+        FaultKind::PowerLoss,
+        FaultKind::DiskError,
+        FaultKind::DiskFull,
+        FaultKind::DiskSlow,
     ];
 
     /// Keeps the search from injecting faults of this kind, which is one of [`Self::EXCLUDABLE`]. The errors of a bucket count
     /// as those of a disk.
-    pub fn exclude(&self, kind: Kind) {
+    pub fn exclude(&self, kind: FaultKind) {
         let excluded = &mut self.state().excluded;
         excluded.push(kind);
-        if kind == Kind::DiskError {
-            excluded.push(Kind::RequestError);
+        if kind == FaultKind::DiskError {
+            excluded.push(FaultKind::RequestError);
         }
     }
 
@@ -255,7 +255,7 @@ impl Explorer {
     }
 
     /// Returns whether an earlier round has found this kind of fault to be possible in its environment.
-    pub fn is_known_to_be_available(&self, kind: Kind) -> bool {
+    pub fn is_known_to_be_available(&self, kind: FaultKind) -> bool {
         let scheduler = &self.state().scheduler;
         scheduler.knows_conditions && !scheduler.conditions.unavailable.contains_key(&kind)
     }
@@ -301,7 +301,7 @@ impl Explorer {
         &self,
         can_vary_snapshots: bool,
         is_quiet: bool,
-        other_faults: &[Kind],
+        other_faults: &[FaultKind],
     ) -> RoundNeeds {
         let state = self.state();
         let mut needs = (state.scheduler).round_needs(other_faults, &self.round().avoided);

@@ -8,7 +8,7 @@ use super::{Action, Episode};
 use crate::explore::Avoided;
 use crate::scenario::Scenario;
 use crate::scenario::draw::{Choices, Conditions, SnapshotRate};
-use crate::{Kind, Stream};
+use crate::{FaultKind, Stream};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -93,7 +93,7 @@ impl Entry {
 pub struct RoundNeeds {
     pub has_rare_snapshots: bool,
     /// The kinds of fault of the scenarios that have never started.
-    pub kinds: BTreeSet<Kind>,
+    pub kinds: BTreeSet<FaultKind>,
 }
 
 impl Scheduler {
@@ -130,7 +130,7 @@ impl Scheduler {
 
     /// Returns what the next round should allow, if it can draw these other faults. Its snapshots are rare if the first scenario
     /// that cares needs that.
-    pub fn round_needs(&self, other_faults: &[Kind], avoided: &Avoided) -> RoundNeeds {
+    pub fn round_needs(&self, other_faults: &[FaultKind], avoided: &Avoided) -> RoundNeeds {
         let entries = || (self.entries.iter()).filter(|entry| !avoided.has(&entry.scenario));
         let allows = |snapshots, entry: &Entry| {
             let conditions = self.conditions.in_round(snapshots, other_faults);

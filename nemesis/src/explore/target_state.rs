@@ -1,6 +1,6 @@
 //! The states in which a task can meet a server. The search tries to cover every pair of a task and a state.
 
-use crate::Kind;
+use crate::FaultKind;
 use crate::names::named;
 use crate::scenario::draw::Conditions;
 
@@ -28,11 +28,11 @@ impl TargetState {
         let allows = |kind| conditions.nodes >= 3 && !conditions.unavailable.contains_key(&kind);
         match self {
             Self::Healthy | Self::Stopping | Self::Recovering => true,
-            Self::Down => allows(Kind::Kill),
-            Self::Isolated => allows(Kind::Partition),
-            Self::Installing => allows(Kind::DiskSlow) && !conditions.promises.is_partial,
-            Self::Joining => allows(Kind::Members) || allows(Kind::Wipe),
-            Self::Learner => allows(Kind::Members) && conditions.promises.has_learners,
+            Self::Down => allows(FaultKind::Kill),
+            Self::Isolated => allows(FaultKind::Partition),
+            Self::Installing => allows(FaultKind::DiskSlow) && !conditions.promises.is_partial,
+            Self::Joining => allows(FaultKind::Members) || allows(FaultKind::Wipe),
+            Self::Learner => allows(FaultKind::Members) && conditions.promises.has_learners,
         }
     }
 }

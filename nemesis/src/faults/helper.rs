@@ -2,20 +2,20 @@
 //!
 //! Proof: the kernel reports that the helper has exited or is stopped, and after healing that a helper is running.
 
-use crate::{Context, Effect, Error, FaultTarget, Kind, Nemesis, Result};
+use crate::{Context, Effect, Error, FaultKind, FaultTarget, Nemesis, Result};
 use async_trait::async_trait;
 use futures::future::join_all;
 use testbed::{NodeId, Signal};
 
 pub(crate) struct HelperFault {
-    kind: Kind,
+    kind: FaultKind,
     name: String,
     /// Recorded before any signal is sent.
     nodes: Vec<NodeId>,
 }
 
 impl HelperFault {
-    pub(crate) fn new(kind: Kind, name: &str) -> Self {
+    pub(crate) fn new(kind: FaultKind, name: &str) -> Self {
         Self {
             kind,
             name: name.to_owned(),
@@ -42,7 +42,7 @@ impl Nemesis for HelperFault {
     async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
         self.nodes.clone_from(&target.nodes);
         match self.kind {
-            Kind::Kill => self.signal(ctx, Signal::Kill, "is gone").await,
+            FaultKind::Kill => self.signal(ctx, Signal::Kill, "is gone").await,
             _ => self.signal(ctx, Signal::Stop, "is stopped").await,
         }
     }

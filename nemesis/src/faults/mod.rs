@@ -35,39 +35,41 @@ pub(crate) mod transfer;
 pub(crate) mod upgrade;
 mod wipe;
 
-use crate::Kind;
+use crate::FaultKind;
 use crate::planning::definition::Definition;
 
 /// Returns the definition of a kind of fault. Exits have none, and neither a plan nor a scenario can name them.
-pub(crate) fn definition(kind: Kind) -> &'static Definition {
+pub(crate) fn definition(kind: FaultKind) -> &'static Definition {
     match kind {
-        Kind::Kill => &kill::DEFINITION,
-        Kind::Pause => &pause::DEFINITION,
-        Kind::Partition => &partition::DEFINITION,
-        Kind::Lag => &lag::DEFINITION,
-        Kind::PowerLoss => &power_loss::DEFINITION,
-        Kind::Transfer => &transfer::DEFINITION,
-        Kind::Members => &members::DEFINITION,
-        Kind::Reboot => &reboot::DEFINITION,
-        Kind::SlowLink => &slow_link::DEFINITION,
-        Kind::Starve => &starve::DEFINITION,
-        Kind::Clock => &clock::DEFINITION,
-        Kind::DiskFull => &disk_full::DEFINITION,
-        Kind::DiskError => &disk_error::DEFINITION,
-        Kind::DiskSlow => &disk_slow::DEFINITION,
-        Kind::Corrupt => &corrupt::DEFINITION,
-        Kind::LoseEverything => &lose_everything::DEFINITION,
-        Kind::Archive => &archive::DEFINITION,
-        Kind::Upgrade => &upgrade::DEFINITION,
-        Kind::Hold => &hold::DEFINITION,
-        Kind::DiskHang => &disk_hang::DEFINITION,
-        Kind::Maintenance => &maintenance::DEFINITION,
-        Kind::ClientClock => &client_clock::DEFINITION,
-        Kind::Wipe => &wipe::DEFINITION,
-        Kind::Join => &join::DEFINITION,
-        Kind::Stop => &stop::DEFINITION,
-        Kind::Takeover => &takeover::DEFINITION,
-        Kind::RequestError => &request_error::DEFINITION,
-        Kind::UnexpectedExit | Kind::HostLost => unreachable!("`{kind}` is never injected"),
+        FaultKind::Kill => &kill::DEFINITION,
+        FaultKind::Pause => &pause::DEFINITION,
+        FaultKind::Partition => &partition::DEFINITION,
+        FaultKind::Lag => &lag::DEFINITION,
+        FaultKind::PowerLoss => &power_loss::DEFINITION,
+        FaultKind::Transfer => &transfer::DEFINITION,
+        FaultKind::Members => &members::DEFINITION,
+        FaultKind::Reboot => &reboot::DEFINITION,
+        FaultKind::SlowLink => &slow_link::DEFINITION,
+        FaultKind::Starve => &starve::DEFINITION,
+        FaultKind::Clock => &clock::DEFINITION,
+        FaultKind::DiskFull => &disk_full::DEFINITION,
+        FaultKind::DiskError => &disk_error::DEFINITION,
+        FaultKind::DiskSlow => &disk_slow::DEFINITION,
+        FaultKind::Corrupt => &corrupt::DEFINITION,
+        FaultKind::LoseEverything => &lose_everything::DEFINITION,
+        FaultKind::Archive => &archive::DEFINITION,
+        FaultKind::Upgrade => &upgrade::DEFINITION,
+        FaultKind::Hold => &hold::DEFINITION,
+        FaultKind::DiskHang => &disk_hang::DEFINITION,
+        FaultKind::Maintenance => &maintenance::DEFINITION,
+        FaultKind::ClientClock => &client_clock::DEFINITION,
+        FaultKind::Wipe => &wipe::DEFINITION,
+        FaultKind::Join => &join::DEFINITION,
+        FaultKind::Stop => &stop::DEFINITION,
+        FaultKind::Takeover => &takeover::DEFINITION,
+        FaultKind::RequestError => &request_error::DEFINITION,
+        FaultKind::UnexpectedExit | FaultKind::HostLost => {
+            unreachable!("`{kind}` is never injected")
+        }
     }
 }

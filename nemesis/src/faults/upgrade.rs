@@ -16,7 +16,8 @@ use crate::planning::definition::{
 use crate::planning::overlap::{Overlap, Resource};
 use crate::planning::schedule::Schedule;
 use crate::{
-    Breach, Context, Effect, Error, FaultPlan, FaultTarget, Kind, Nemesis, Result, Target, Variant,
+    Breach, Context, Effect, Error, FaultKind, FaultPlan, FaultTarget, Nemesis, Result, Target,
+    Variant,
 };
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
@@ -64,7 +65,7 @@ impl FaultPlan {
         let mut is_over = false;
         self.faults.retain(|fault| {
             is_over |= fault.variant_as() == Some(Direction::ToOld);
-            !is_over || fault.kind != Kind::Upgrade
+            !is_over || fault.kind != FaultKind::Upgrade
         });
         (1..)
             .zip(&mut self.faults)
@@ -146,7 +147,7 @@ mod tests {
 
     #[test]
     fn each_pass_changes_all_servers_in_one_direction_and_every_order_occurs() {
-        let mut plan = Schedule::new(3, Duration::from_secs(600), &[Kind::Upgrade])
+        let mut plan = Schedule::new(3, Duration::from_secs(600), &[FaultKind::Upgrade])
             .generate(1)
             .unwrap();
         let mut orders = BTreeSet::new();

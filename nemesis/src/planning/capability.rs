@@ -7,7 +7,7 @@
 use crate::faults::definition;
 use crate::faults::members::Change;
 use crate::planning::definition::Need;
-use crate::{Error, Kind, Result, ScheduledFault};
+use crate::{Error, FaultKind, Result, ScheduledFault};
 use systems::{Admin, RemovedMember, Servers, System};
 use testbed::{Environment, environments};
 
@@ -47,7 +47,7 @@ impl Capabilities {
 }
 
 /// Returns whether these faults need simulated disks, which must be mounted before any data is written.
-pub fn need_disks(kinds: &[Kind], system: &dyn System) -> bool {
+pub fn need_disks(kinds: &[FaultKind], system: &dyn System) -> bool {
     let mut needs = kinds.iter().flat_map(|kind| definition(*kind).needs);
     needs.any(|need| match need {
         Need::Disks => true,
@@ -57,24 +57,24 @@ pub fn need_disks(kinds: &[Kind], system: &dyn System) -> bool {
 }
 
 /// Returns whether these faults need a system that keeps an archive.
-pub fn need_archive(kinds: &[Kind]) -> bool {
+pub fn need_archive(kinds: &[FaultKind]) -> bool {
     let mut needs = kinds.iter().flat_map(|kind| definition(*kind).needs);
     needs.any(|need| [Need::Archive, Need::ArchiveDisk].contains(need))
 }
 
 /// Returns whether these faults need the archive on a simulated disk, which must be mounted before the archive is
 /// created.
-pub fn need_archive_disk(kinds: &[Kind]) -> bool {
+pub fn need_archive_disk(kinds: &[FaultKind]) -> bool {
     let mut needs = kinds.iter().flat_map(|kind| definition(*kind).needs);
     needs.any(|need| *need == Need::ArchiveDisk)
 }
 
 /// Returns the supported faults among `kinds`, and the reason why each of the others is unsupported.
 pub fn available(
-    kinds: &[Kind],
+    kinds: &[FaultKind],
     capabilities: &Capabilities,
     system: &dyn System,
-) -> (Vec<Kind>, Vec<String>) {
+) -> (Vec<FaultKind>, Vec<String>) {
     let (mut supported, mut missing) = (Vec::new(), Vec::new());
     for kind in kinds {
         match why_not(*kind, capabilities, system) {
@@ -86,7 +86,7 @@ pub fn available(
 }
 
 /// Fails with a list of every fault that this environment or system does not support, and why.
-pub fn check(kinds: &[Kind], capabilities: &Capabilities, system: &dyn System) -> Result<()> {
+pub fn check(kinds: &[FaultKind], capabilities: &Capabilities, system: &dyn System) -> Result<()> {
     Error::refuse_all(kinds.iter().filter_map(|kind| {
         let reason = why_not(*kind, capabilities, system)?;
         Some(format!("cannot inject `{kind}`: {reason}"))
@@ -104,7 +104,7 @@ pub fn check_faults(faults: &[ScheduledFault], system: &dyn System) -> Result<()
         .admin()
         .is_some_and(|admin| admin.removed_member() == RemovedMember::LosesData);
     for (number, fault) in (1..).zip(faults) {
-        let tears = fault.kind == Kind::PowerLoss && fault.variant.is_some();
+        let tears = fault.kind == FaultKind::PowerLoss && fault.variant.is_some();
         let why = match &fault.details.task {
             Some(task) if !tasks.contains(&task.as_str()) => {
                 format!("{name} has no task `{task}` (known: {})", tasks.join(", "))
@@ -114,7 +114,7 @@ pub fn check_faults(faults: &[ScheduledFault], system: &dyn System) -> Result<()
                     "the task `{task}` has `may`, so only the step `task` of a scenario can start it"
                 )
             }
-            _ if fault.kind == Kind::Members
+            _ if fault.kind == FaultKind::Members
                 && fault.variant_as() != Some(Change::Replace)
                 && loses_data =>
             {
@@ -135,7 +135,7 @@ pub fn check_faults(faults: &[ScheduledFault], system: &dyn System) -> Result<()
     Ok(())
 }
 
-fn why_not(kind: Kind, capabilities: &Capabilities, system: &dyn System) -> Option<String> {
+fn why_not(kind: FaultKind, capabilities: &Capabilities, system: &dyn System) -> Option<String> {
     let (nodes, name) = (capabilities.nodes, system.name());
     if system.servers().is_none() {
         return Some(format!("system {name} runs no servers"));
@@ -328,7 +328,7 @@ mod tests {
     use crate::fakes::{FakeCluster, Flaw};
     use testbed::disk::NO_DISKS;
 
-    fn refusal(kinds: &[Kind], cluster: &FakeCluster) -> String {
+    fn refusal(kinds: &[FaultKind], cluster: &FakeCluster) -> String {
         check(
             kinds,
             &Capabilities::from_environment(cluster.env().as_ref()),
@@ -344,13 +344,19 @@ mod tests {
         let cluster = FakeCluster::new(5);
         assert_eq!(refusal(&crate::DEFAULT_KINDS, &cluster), "");
         assert_eq!(
-            refusal(&[Kind::Reboot, Kind::PowerLoss, Kind::Corrupt], &cluster),
+            refusal(
+                &[FaultKind::Reboot, FaultKind::PowerLoss, FaultKind::Corrupt],
+                &cluster
+            ),
             ""
         );
         let system = cluster.system();
         assert!(!need_disks(&crate::DEFAULT_KINDS, system.as_ref()));
-        assert!(need_disks(&[Kind::PowerLoss], system.as_ref()));
-        assert!(need_disks(&[Kind::Kill, Kind::DiskSlow], system.as_ref()));
+        assert!(need_disks(&[FaultKind::PowerLoss], system.as_ref()));
+        assert!(need_disks(
+            &[FaultKind::Kill, FaultKind::DiskSlow],
+            system.as_ref()
+        ));
     }
 
     #[test]
@@ -362,23 +368,23 @@ mod tests {
         cluster.enable_flaw(Flaw::NoClocks);
         cluster.enable_flaw(Flaw::NoDisks);
         assert_eq!(
-            refusal(&[Kind::PowerLoss, Kind::DiskFull], &cluster),
+            refusal(&[FaultKind::PowerLoss, FaultKind::DiskFull], &cluster),
             format!(
                 "cannot inject `power-loss`: killing fake does not lose unsynced data, and {NO_DISKS}\n\
                  cannot inject `disk-full`: {NO_DISKS}"
             )
         );
         assert_eq!(
-            refusal(&[Kind::Clock], &cluster),
+            refusal(&[FaultKind::Clock], &cluster),
             "cannot inject `clock`: the nodes share this machine's clock; use --env netns, ssh or vagrant"
         );
         assert_eq!(
-            refusal(&[Kind::SlowLink], &cluster),
+            refusal(&[FaultKind::SlowLink], &cluster),
             "cannot inject `slow-link`: this environment can only block links; use --env netns, or ssh or vagrant on \
              hosts where `tc` has netem"
         );
         assert_eq!(
-            refusal(&[Kind::Reboot], &cluster),
+            refusal(&[FaultKind::Reboot], &cluster),
             "cannot inject `reboot`: nodes of environment fake are not separate machines; use --env ssh or --env \
              vagrant"
         );
@@ -392,42 +398,47 @@ mod tests {
     #[test]
     fn a_refusal_names_the_ability_that_is_missing_and_no_other() {
         let cluster = FakeCluster::new(3);
-        assert_eq!(refusal(&[Kind::Transfer, Kind::Members], &cluster), "");
+        assert_eq!(
+            refusal(&[FaultKind::Transfer, FaultKind::Members], &cluster),
+            ""
+        );
         cluster.enable_flaw(Flaw::FixedMembers);
         assert_eq!(
-            refusal(&[Kind::Transfer, Kind::Members], &cluster),
+            refusal(&[FaultKind::Transfer, FaultKind::Members], &cluster),
             "cannot inject `members`: the description of fake does not define how servers are removed and added; add \
              the section `members` (docs/membership.md)"
         );
         cluster.enable_flaw(Flaw::NoAdmin);
         assert_eq!(
-            refusal(&[Kind::Transfer], &cluster),
+            refusal(&[FaultKind::Transfer], &cluster),
             "cannot inject `transfer`: system fake has no request that transfers leadership; add \
              `server.transfer` to its description (docs/description.md)"
         );
-        assert!(refusal(&[Kind::Upgrade], &cluster).contains("cannot be replaced during a run"));
+        assert!(
+            refusal(&[FaultKind::Upgrade], &cluster).contains("cannot be replaced during a run")
+        );
     }
 
     #[test]
     fn lose_everything_and_archive_need_an_archive() {
         let cluster = FakeCluster::new(3);
-        assert_eq!(refusal(&[Kind::LoseEverything], &cluster), "");
+        assert_eq!(refusal(&[FaultKind::LoseEverything], &cluster), "");
         assert!(
-            need_archive(&[Kind::Kill, Kind::LoseEverything])
+            need_archive(&[FaultKind::Kill, FaultKind::LoseEverything])
                 && !need_archive(&crate::DEFAULT_KINDS)
         );
-        assert!(need_archive(&[Kind::Archive]) && need_archive_disk(&[Kind::Archive]));
-        assert!(!need_archive_disk(&[Kind::LoseEverything]));
+        assert!(need_archive(&[FaultKind::Archive]) && need_archive_disk(&[FaultKind::Archive]));
+        assert!(!need_archive_disk(&[FaultKind::LoseEverything]));
         cluster.enable_flaw(Flaw::RemoteArchive);
-        assert_eq!(refusal(&[Kind::LoseEverything], &cluster), "");
+        assert_eq!(refusal(&[FaultKind::LoseEverything], &cluster), "");
         assert_eq!(
-            refusal(&[Kind::Archive], &cluster),
+            refusal(&[FaultKind::Archive], &cluster),
             "cannot inject `archive`: the archive of fake is outside of the run, where faults cannot be injected; \
              remove the setting `archive`"
         );
         cluster.enable_flaw(Flaw::NoArchive);
         assert_eq!(
-            refusal(&[Kind::LoseEverything], &cluster),
+            refusal(&[FaultKind::LoseEverything], &cluster),
             "cannot inject `lose-everything`: system fake keeps no archive, and has no way to be backed up; \
              add the section `backup` to its description (docs/backups.md)"
         );
@@ -438,7 +449,7 @@ mod tests {
         let cluster = FakeCluster::new(3);
         let null = systems::Null::new();
         let error = check(
-            &[Kind::Kill],
+            &[FaultKind::Kill],
             &Capabilities::from_environment(cluster.env().as_ref()),
             &null,
         )

@@ -4,7 +4,7 @@ use crate::faults::definition;
 use crate::planning::definition::Targets;
 use crate::planning::plan::Variant;
 use crate::planning::schedule::Schedule;
-use crate::{Kind, Stream, Target};
+use crate::{FaultKind, Stream, Target};
 
 /// Chooses the variant and the target of each fault of one kind.
 pub trait Draw: Send {
@@ -72,7 +72,7 @@ pub(crate) fn for_variants(
 }
 
 /// Returns the source of variants and targets for faults of this kind.
-pub(crate) fn for_kind(kind: Kind, schedule: &Schedule, seed: u64) -> Box<dyn Draw> {
+pub(crate) fn for_kind(kind: FaultKind, schedule: &Schedule, seed: u64) -> Box<dyn Draw> {
     match &definition(kind).targets {
         Targets::Always(target) => from_fn(|_| (None, target.clone())),
         Targets::Any(roles) => {

@@ -2,7 +2,7 @@
 //! like one that is executed.
 
 use crate::cluster::links::Shape;
-use crate::{Error, FaultPlan, Kind, Result, ScheduledFault, Target};
+use crate::{Error, FaultKind, FaultPlan, Result, ScheduledFault, Target};
 use testbed::NodeId;
 
 impl FaultPlan {
@@ -54,7 +54,7 @@ impl FaultPlan {
             .or_else(|| unmatched_target(fault.target.nodes(), self.nodes))
             .or_else(|| {
                 let is_supported = fault.target.helper().is_none()
-                    || matches!(fault.kind, Kind::Kill | Kind::Pause);
+                    || matches!(fault.kind, FaultKind::Kill | FaultKind::Pause);
                 (!is_supported).then(|| "only kill and pause can target a helper".into())
             })
             .or_else(|| unmatched_target(fault.details.peers.as_ref()?, self.nodes))
@@ -65,7 +65,7 @@ impl FaultPlan {
             .or_else(|| {
                 let last = Target::Node(NodeId::numbered(self.nodes));
                 let fits = (fault.number, fault.start_ms, &fault.target) == (1, 0, &last) && fault.details.when.is_none();
-                (fault.kind == Kind::Join && !fits).then(|| {
+                (fault.kind == FaultKind::Join && !fits).then(|| {
                     format!("the cluster forms without its last node, so it must be the first fault, with `target: {last}` and `start_ms: 0`")
                 })
             })
@@ -89,7 +89,7 @@ impl FaultPlan {
     /// Returns an error message if the variant does not belong to the fault's kind, or needs more nodes.
     fn invalid_variant(&self, fault: &ScheduledFault) -> Option<String> {
         let variant = fault.variant?;
-        let is_jump = (fault.kind, variant.kind()) == (Kind::ClientClock, Kind::Clock);
+        let is_jump = (fault.kind, variant.kind()) == (FaultKind::ClientClock, FaultKind::Clock);
         if variant.kind() != fault.kind && !is_jump {
             return Some(format!("{variant} is not a variant of {}", fault.kind));
         }
@@ -107,10 +107,11 @@ impl FaultPlan {
 /// Returns the target that a fault actually affects. Some kinds have a fixed target, and some affect only one node.
 fn hit(fault: &ScheduledFault) -> Target {
     match (fault.kind, fault.variant_as()) {
-        (Kind::LoseEverything | Kind::Archive | Kind::Maintenance, _)
+        (FaultKind::LoseEverything | FaultKind::Archive | FaultKind::Maintenance, _)
         | (_, Some(Shape::MajorityRing)) => Target::All,
-        (Kind::Transfer, _) => Target::Leader,
-        (Kind::Lag | Kind::Members | Kind::Wipe, _) | (_, Some(Shape::Bridge | Shape::OneWay))
+        (FaultKind::Transfer, _) => Target::Leader,
+        (FaultKind::Lag | FaultKind::Members | FaultKind::Wipe, _)
+        | (_, Some(Shape::Bridge | Shape::OneWay))
             if !fault.target.is_particular()
                 || matches!(fault.target, Target::Nodes(_) | Target::Others) =>
         {
@@ -193,7 +194,7 @@ mod tests {
     use crate::planning::schedule::Schedule;
     use std::time::Duration;
 
-    fn fault(kind: Kind, target: &str, start_ms: u64) -> ScheduledFault {
+    fn fault(kind: FaultKind, target: &str, start_ms: u64) -> ScheduledFault {
         ScheduledFault::new(kind, Target::from(target.to_owned()), 500).with(|fault| {
             fault.start_ms = start_ms;
             fault.pause_ms = 500;
@@ -208,12 +209,12 @@ mod tests {
     #[test]
     fn every_impossible_fault_is_named_with_its_reason() {
         let faults = [
-            fault(Kind::Kill, "folower", 1_000),
-            fault(Kind::Pause, "n7", 3_000),
-            fault(Kind::Kill, "n5", 5_000),
-            fault(Kind::Kill, "leader", 20_000),
-            fault(Kind::Kill, "everybody", 6_000),
-            fault(Kind::Kill, "leader", 19_999),
+            fault(FaultKind::Kill, "folower", 1_000),
+            fault(FaultKind::Pause, "n7", 3_000),
+            fault(FaultKind::Kill, "n5", 5_000),
+            fault(FaultKind::Kill, "leader", 20_000),
+            fault(FaultKind::Kill, "everybody", 6_000),
+            fault(FaultKind::Kill, "leader", 19_999),
         ];
         assert_eq!(
             refusal(5, &faults),
@@ -231,15 +232,15 @@ mod tests {
         let with =
             |kind, variant| fault(kind, "one", 0).with(|fault| fault.variant = Some(variant));
         let ring = Variant::Partition(Shape::MajorityRing);
-        assert_eq!(refusal(4, &[with(Kind::Partition, ring)]), "");
+        assert_eq!(refusal(4, &[with(FaultKind::Partition, ring)]), "");
         assert_eq!(
-            refusal(3, &[with(Kind::Partition, ring)]),
+            refusal(3, &[with(FaultKind::Partition, ring)]),
             "fault 1 (partition): majority-ring needs 4 nodes, but the cluster has 3"
         );
         let replace = Variant::Members(Change::Replace);
-        assert_eq!(refusal(3, &[with(Kind::Members, replace)]), "");
+        assert_eq!(refusal(3, &[with(FaultKind::Members, replace)]), "");
         assert_eq!(
-            refusal(3, &[with(Kind::Kill, replace)]),
+            refusal(3, &[with(FaultKind::Kill, replace)]),
             "fault 1 (kill): replace is not a variant of kill"
         );
     }
@@ -250,16 +251,16 @@ mod tests {
             fault(kind, "all", 0)
                 .with(|fault| fault.settings = [("sync".to_owned(), "never".to_owned())].into())
         };
-        assert_eq!(refusal(3, &[with(Kind::Kill)]), "");
+        assert_eq!(refusal(3, &[with(FaultKind::Kill)]), "");
         assert_eq!(
-            refusal(3, &[with(Kind::Pause)]),
+            refusal(3, &[with(FaultKind::Pause)]),
             "fault 1 (pause): it restarts no server, so it cannot change settings"
         );
     }
 
     #[test]
     fn a_role_that_the_cluster_is_too_small_for_is_refused() {
-        let refusal_for = |nodes, target| refusal(nodes, &[fault(Kind::Kill, target, 0)]);
+        let refusal_for = |nodes, target| refusal(nodes, &[fault(FaultKind::Kill, target, 0)]);
         assert_eq!(refusal_for(3, "minority"), "");
         assert_eq!(
             refusal_for(2, "minority"),
@@ -277,8 +278,13 @@ mod tests {
     fn generated_plans_are_always_feasible() {
         for nodes in 1..=9 {
             let kinds = match nodes {
-                1 => vec![Kind::Kill, Kind::Pause],
-                2 => vec![Kind::Kill, Kind::Pause, Kind::Partition, Kind::Transfer],
+                1 => vec![FaultKind::Kill, FaultKind::Pause],
+                2 => vec![
+                    FaultKind::Kill,
+                    FaultKind::Pause,
+                    FaultKind::Partition,
+                    FaultKind::Transfer,
+                ],
                 _ => crate::random_kinds().collect(),
             };
             let schedule = Schedule::new(nodes, Duration::from_secs(120), &kinds);
@@ -296,15 +302,18 @@ mod tests {
         let after = |kind, node, start| {
             refusal(
                 3,
-                &[fault(kind, "n1", 1_000), fault(Kind::Kill, node, start)],
+                &[
+                    fault(kind, "n1", 1_000),
+                    fault(FaultKind::Kill, node, start),
+                ],
             )
         };
-        assert!(after(Kind::Pause, "n2", 0).ends_with("must be at least 1000"));
-        assert!(after(Kind::Kill, "n1", 1_499).contains("fault 1 (kill) affects n1"));
-        assert!(after(Kind::Reboot, "n2", 1_499).contains("cannot overlap"));
-        assert_eq!(after(Kind::Kill, "n1", 1_500), "");
-        assert_eq!(after(Kind::Kill, "n2", 1_000), "");
-        for kind in [Kind::Pause, Kind::Partition, Kind::Lag] {
+        assert!(after(FaultKind::Pause, "n2", 0).ends_with("must be at least 1000"));
+        assert!(after(FaultKind::Kill, "n1", 1_499).contains("fault 1 (kill) affects n1"));
+        assert!(after(FaultKind::Reboot, "n2", 1_499).contains("cannot overlap"));
+        assert_eq!(after(FaultKind::Kill, "n1", 1_500), "");
+        assert_eq!(after(FaultKind::Kill, "n2", 1_000), "");
+        for kind in [FaultKind::Pause, FaultKind::Partition, FaultKind::Lag] {
             assert_eq!(after(kind, "n1", 1_200), "");
         }
     }
@@ -312,13 +321,13 @@ mod tests {
     #[test]
     fn an_invalid_target_is_refused_or_corrected_with_a_message() {
         for (kind, named, hit, refused) in [
-            (Kind::LoseEverything, "n3", "all", true),
-            (Kind::LoseEverything, "minority", "all", true),
-            (Kind::Archive, "leader", "all", true),
-            (Kind::Transfer, "follower", "leader", true),
-            (Kind::Transfer, "one", "leader", false),
-            (Kind::Lag, "minority", "one", false),
-            (Kind::Members, "all", "one", false),
+            (FaultKind::LoseEverything, "n3", "all", true),
+            (FaultKind::LoseEverything, "minority", "all", true),
+            (FaultKind::Archive, "leader", "all", true),
+            (FaultKind::Transfer, "follower", "leader", true),
+            (FaultKind::Transfer, "one", "leader", false),
+            (FaultKind::Lag, "minority", "one", false),
+            (FaultKind::Members, "all", "one", false),
         ] {
             let mut plan =
                 FaultPlan::from_faults(1, 5, Duration::from_secs(9), &[fault(kind, named, 0)]);

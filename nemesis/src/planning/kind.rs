@@ -1,6 +1,6 @@
 //! The kinds of fault that the command line and a schedule can name.
 
-use crate::Kind;
+use crate::FaultKind;
 use crate::faults::definition;
 use crate::planning::definition::Frequency;
 use itertools::Itertools;
@@ -10,20 +10,25 @@ use std::fmt;
 use std::sync::LazyLock;
 
 /// The faults that a run injects by default. The others need support from the system, or separate machines.
-pub const DEFAULT_KINDS: [Kind; 4] = [Kind::Kill, Kind::Pause, Kind::Partition, Kind::Lag];
+pub const DEFAULT_KINDS: [FaultKind; 4] = [
+    FaultKind::Kill,
+    FaultKind::Pause,
+    FaultKind::Partition,
+    FaultKind::Lag,
+];
 
 /// Returns the kinds from which a plan can be generated.
-pub fn random_kinds() -> impl Iterator<Item = Kind> {
-    Kind::injected().filter(|kind| definition(*kind).frequency != Frequency::Never)
+pub fn random_kinds() -> impl Iterator<Item = FaultKind> {
+    FaultKind::injected().filter(|kind| definition(*kind).frequency != Frequency::Never)
 }
 
 /// Returns the one-line description for `shakedown list`.
-pub fn describe_kind(kind: Kind) -> &'static str {
+pub fn describe_kind(kind: FaultKind) -> &'static str {
     definition(kind).description
 }
 
 /// Parses the name of one of the [`random_kinds`].
-pub fn parse_kind(name: &str) -> Result<Kind, String> {
+pub fn parse_kind(name: &str) -> Result<FaultKind, String> {
     let known = random_kinds().find(|kind| kind.name() == name);
     known.ok_or_else(|| {
         format!(
@@ -35,26 +40,26 @@ pub fn parse_kind(name: &str) -> Result<Kind, String> {
 
 /// The names that a schedule accepts. It can also wait for the request that `request-error` needs.
 static SCHEDULED_NAMES: LazyLock<Vec<&str>> = LazyLock::new(|| {
-    let kinds = random_kinds().chain([Kind::RequestError]);
-    kinds.map(Kind::name).collect()
+    let kinds = random_kinds().chain([FaultKind::RequestError]);
+    kinds.map(FaultKind::name).collect()
 });
 
 /// Deserializes the `kind` of a fault in a schedule or a scenario.
 pub(crate) fn deserialize_kind<'de, D: Deserializer<'de>>(
     deserializer: D,
-) -> Result<Kind, D::Error> {
+) -> Result<FaultKind, D::Error> {
     // Only an error that a visitor returns gets the position of the name in the file.
     struct Name;
 
     impl Visitor<'_> for Name {
-        type Value = Kind;
+        type Value = FaultKind;
 
         fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
             f.write_str("a kind of fault")
         }
 
-        fn visit_str<E: Error>(self, name: &str) -> Result<Kind, E> {
-            match Kind::from_name(name) {
+        fn visit_str<E: Error>(self, name: &str) -> Result<FaultKind, E> {
+            match FaultKind::from_name(name) {
                 Some(kind) if SCHEDULED_NAMES.contains(&name) => Ok(kind),
                 _ => Err(E::unknown_variant(name, &SCHEDULED_NAMES)),
             }

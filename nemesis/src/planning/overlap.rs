@@ -2,7 +2,7 @@
 
 use crate::faults::definition;
 use crate::planning::definition::Lifetime;
-use crate::{FaultPlan, Kind, ScheduledFault, Stream, Target, When};
+use crate::{FaultKind, FaultPlan, ScheduledFault, Stream, Target, When};
 
 /// Range of the delay between the starts of two overlapping generated faults.
 const STAGGER_MS: (u64, u64) = (200, 600);
@@ -29,13 +29,13 @@ pub(crate) enum Resource {
 }
 
 /// Returns whether the servers that a fault of this kind affects are certain not to respond.
-pub(crate) fn stops_servers(kind: Kind) -> bool {
+pub(crate) fn stops_servers(kind: FaultKind) -> bool {
     definition(kind).overlap.stops_servers
 }
 
 /// Returns whether a fault of this kind cannot target a node on which `active` is in force. A paused server can still be killed.
-pub(crate) fn clashes(kind: Kind, active: Kind) -> bool {
-    let kills_paused = active == Kind::Pause && kind != active && stops_servers(kind);
+pub(crate) fn clashes(kind: FaultKind, active: FaultKind) -> bool {
+    let kills_paused = active == FaultKind::Pause && kind != active && stops_servers(kind);
     let occupied = definition(kind).overlap.occupies;
     occupied.is_some()
         && occupied == definition(active).overlap.occupies
@@ -45,11 +45,11 @@ pub(crate) fn clashes(kind: Kind, active: Kind) -> bool {
 
 /// Returns whether this is a power loss that may hit a node while `active` makes its storage return errors. Slow disks
 /// are excluded, because a process cannot be killed while FUSE holds one of its requests.
-pub(crate) fn cuts_power_during(kind: Kind, active: Kind) -> bool {
-    kind == Kind::PowerLoss
+pub(crate) fn cuts_power_during(kind: FaultKind, active: FaultKind) -> bool {
+    kind == FaultKind::PowerLoss
         && matches!(
             active,
-            Kind::DiskError | Kind::DiskFull | Kind::RequestError
+            FaultKind::DiskError | FaultKind::DiskFull | FaultKind::RequestError
         )
 }
 
@@ -112,7 +112,7 @@ impl FaultPlan {
         self.in_force_at(fault_index).find_map(|other| {
             let (number, kind, end) = (other.number, other.kind, other.end_ms());
             // The links and clock of a machine that is down cannot be changed.
-            if [kind, fault.kind].contains(&Kind::Reboot) {
+            if [kind, fault.kind].contains(&FaultKind::Reboot) {
                 return Some(format!("a reboot cannot overlap with other faults, so its start_ms must be at least {end}"));
             }
             let shared = match (&fault.target, &other.target) {

@@ -10,7 +10,7 @@ use crate::faults::members::Change;
 use crate::faults::power_loss::Survivors;
 use crate::faults::slow_link::Quality;
 use crate::faults::upgrade::Direction;
-use crate::{Kind, ScheduledFault};
+use crate::{FaultKind, ScheduledFault};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -30,9 +30,9 @@ macro_rules! variants {
 
         impl Variant {
             /// Returns the kind of fault that this variant belongs to.
-            pub(crate) fn kind(self) -> Kind {
+            pub(crate) fn kind(self) -> FaultKind {
                 match self {
-                    $(Variant::$kind(_) => Kind::$kind),+
+                    $(Variant::$kind(_) => FaultKind::$kind),+
                 }
             }
         }
@@ -118,7 +118,7 @@ impl FaultPlan {
         }
     }
 
-    pub fn kinds(&self) -> BTreeSet<Kind> {
+    pub fn kinds(&self) -> BTreeSet<FaultKind> {
         self.faults.iter().map(|fault| fault.kind).collect()
     }
 
@@ -128,7 +128,7 @@ impl FaultPlan {
         faults.any(|fault| fault.steady_within_ms.is_some())
     }
 
-    pub fn count(&self, kind: Kind) -> usize {
+    pub fn count(&self, kind: FaultKind) -> usize {
         self.faults.iter().filter(|f| f.kind == kind).count()
     }
 }

@@ -9,7 +9,7 @@ use crate::cluster::links::Shape;
 use crate::faults::definition;
 use crate::planning::deck::{self, Draw};
 use crate::planning::definition::{Frequency, Lifetime};
-use crate::{Error, FaultPlan, Kind, Result, ScheduledFault, Stream, Target};
+use crate::{Error, FaultKind, FaultPlan, Result, ScheduledFault, Stream, Target};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ const PAUSE_MS: (u64, u64) = (800, 1_100);
 pub struct Schedule {
     pub nodes: usize,
     pub duration: Duration,
-    pub kinds: Vec<Kind>,
+    pub kinds: Vec<FaultKind>,
     /// The partition shapes to draw from.
     pub shapes: Vec<Shape>,
     /// Overrides the target of every fault that allows a choice.
@@ -36,7 +36,7 @@ pub struct Schedule {
 
 impl Schedule {
     /// Creates a schedule with all partition shapes and the default targets.
-    pub fn new(nodes: usize, duration: Duration, kinds: &[Kind]) -> Self {
+    pub fn new(nodes: usize, duration: Duration, kinds: &[FaultKind]) -> Self {
         Self {
             nodes,
             duration,
@@ -60,9 +60,9 @@ impl Schedule {
         }
         // The late server is absent for part of the run, during which the others compact their logs.
         let late_ms = kinds
-            .contains(&Kind::Join)
+            .contains(&FaultKind::Join)
             .then_some(plan.duration_ms / LATE_JOIN_DIVISOR);
-        let joined_ms = late_ms.map_or(0, |late_ms| late_ms + reserved_ms(Kind::Join));
+        let joined_ms = late_ms.map_or(0, |late_ms| late_ms + reserved_ms(FaultKind::Join));
         let available_ms = plan
             .duration_ms
             .saturating_sub(LEAD_MS.max(joined_ms) + TAIL_MS);
@@ -71,7 +71,7 @@ impl Schedule {
             available_ms,
             &mut Stream::derive(seed, "nemesis/kinds"),
         );
-        sequence.splice(0..0, late_ms.map(|_| Kind::Join));
+        sequence.splice(0..0, late_ms.map(|_| FaultKind::Join));
         if sequence.is_empty() {
             return Err(Error::Refused(format!(
                 "no fault fits into {:?}: the run must last at least {} ms",
@@ -92,7 +92,7 @@ impl Schedule {
         let decks = kinds
             .iter()
             .map(|kind| (*kind, deck::for_kind(*kind, &possible, seed)));
-        let mut decks: BTreeMap<Kind, Box<dyn Draw>> = decks.collect();
+        let mut decks: BTreeMap<FaultKind, Box<dyn Draw>> = decks.collect();
         let mut times = Stream::derive(seed, "nemesis/times");
         let mut start_ms = late_ms.map_or(LEAD_MS, |_| 0);
         for (kind, number) in sequence.into_iter().zip(1..) {
@@ -101,7 +101,7 @@ impl Schedule {
             };
             let (variant, target) = deck.draw(self.target.as_ref());
             let duration_ms = match definition(kind).lifetime {
-                _ if kind == Kind::Join => late_ms.unwrap_or_default(),
+                _ if kind == FaultKind::Join => late_ms.unwrap_or_default(),
                 Lifetime::UntilEffective(expected) => expected,
                 Lifetime::AsDrawn => times.between(ACTIVE_MS.0, ACTIVE_MS.1),
             };
@@ -119,7 +119,7 @@ impl Schedule {
 }
 
 /// Returns the time to reserve for a fault of this kind, including its pause.
-fn reserved_ms(kind: Kind) -> u64 {
+fn reserved_ms(kind: FaultKind) -> u64 {
     let definition = definition(kind);
     let active = match definition.lifetime {
         Lifetime::UntilEffective(expected) => expected,
@@ -133,9 +133,9 @@ fn mean((low, high): (u64, u64)) -> u64 {
 }
 
 /// Returns the kinds of the plan's faults in order.
-fn sequence(kinds: &[Kind], mut available_ms: u64, stream: &mut Stream) -> Vec<Kind> {
-    let mut round: Vec<Kind> = Vec::new();
-    let mut spread: Vec<(Kind, u64)> = Vec::new();
+fn sequence(kinds: &[FaultKind], mut available_ms: u64, stream: &mut Stream) -> Vec<FaultKind> {
+    let mut round: Vec<FaultKind> = Vec::new();
+    let mut spread: Vec<(FaultKind, u64)> = Vec::new();
     for kind in kinds {
         match definition(*kind).frequency {
             Frequency::Rounds(times) => round.extend(vec![*kind; times]),
@@ -148,8 +148,8 @@ fn sequence(kinds: &[Kind], mut available_ms: u64, stream: &mut Stream) -> Vec<K
         }
     }
     let none_spread = spread.iter().all(|(_, count)| *count == 0);
-    let mut order: Vec<Kind> = Vec::new();
-    let mut deck: Vec<Kind> = Vec::new();
+    let mut order: Vec<FaultKind> = Vec::new();
+    let mut deck: Vec<FaultKind> = Vec::new();
     while !round.is_empty() {
         if deck.is_empty() {
             deck = round.clone();
@@ -179,7 +179,7 @@ fn sequence(kinds: &[Kind], mut available_ms: u64, stream: &mut Stream) -> Vec<K
 }
 
 /// Returns the number of faults for a kind that occurs once per `every_ms`.
-fn spread_count(kind: Kind, every_ms: u64, available_ms: u64, is_only_kind: bool) -> u64 {
+fn spread_count(kind: FaultKind, every_ms: u64, available_ms: u64, is_only_kind: bool) -> u64 {
     let desired_count = if is_only_kind {
         u64::MAX
     } else {

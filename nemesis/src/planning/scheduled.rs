@@ -5,7 +5,7 @@ mod validation;
 use crate::faults::definition;
 use crate::faults::lag::FillerAmount;
 use crate::planning::kind::deserialize_kind;
-use crate::{Kind, Target, Variant, When};
+use crate::{FaultKind, Target, Variant, When};
 use checker::history::faults::FaultTraits;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
@@ -30,7 +30,7 @@ pub struct ScheduledFault {
     #[serde(default)]
     pub number: u32,
     #[serde(deserialize_with = "deserialize_kind")]
-    pub kind: Kind,
+    pub kind: FaultKind,
     /// Which variant to inject, for kinds that have several.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub variant: Option<Variant>,
@@ -106,7 +106,7 @@ pub struct Details {
 
 impl ScheduledFault {
     /// Returns a fault without a number, which starts at once and waits for nothing.
-    pub fn new(kind: Kind, target: Target, duration_ms: u64) -> Self {
+    pub fn new(kind: FaultKind, target: Target, duration_ms: u64) -> Self {
         Self {
             number: 0,
             kind,
@@ -151,9 +151,9 @@ impl ScheduledFault {
     /// the return of the old leader. Other faults are unchanged.
     #[must_use]
     pub fn until_failover(mut self) -> Self {
-        let is_at_leader =
-            matches!(self.kind, Kind::Kill | Kind::Pause) && self.target == Target::Leader;
-        if is_at_leader || self.kind == Kind::Partition {
+        let is_at_leader = matches!(self.kind, FaultKind::Kill | FaultKind::Pause)
+            && self.target == Target::Leader;
+        if is_at_leader || self.kind == FaultKind::Partition {
             self.failover_within_ms = Some(FAILOVER_WITHIN_MS);
         }
         self

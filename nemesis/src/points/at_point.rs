@@ -9,8 +9,8 @@ use crate::faults::definition;
 use crate::faults::disk_slow;
 use crate::faults::disks::DiskNemesis;
 use crate::{
-    Context, Effect, Error, FaultTarget, Kind, Nemesis, Result, ScheduledFault, Stream, Target,
-    View, When,
+    Context, Effect, Error, FaultKind, FaultTarget, Nemesis, Result, ScheduledFault, Stream,
+    Target, View, When,
 };
 use async_trait::async_trait;
 use bucket::RequestFault;
@@ -56,7 +56,7 @@ impl ScheduledFault {
 
     /// Returns how it fails the request at its crash point, if it does.
     pub(crate) fn request_fault(&self) -> Option<RequestFault> {
-        (self.kind == Kind::RequestError).then(|| self.details.response.unwrap_or_default())
+        (self.kind == FaultKind::RequestError).then(|| self.details.response.unwrap_or_default())
     }
 
     /// Makes a `disk-error` whose crash point is a request a `request-error`, because the bucket is that store's disk.
@@ -64,8 +64,8 @@ impl ScheduledFault {
         let is_at_request = self
             .crash_point()
             .is_some_and(|point| point.request().is_some());
-        if self.kind == Kind::DiskError && is_at_request {
-            self.kind = Kind::RequestError;
+        if self.kind == FaultKind::DiskError && is_at_request {
+            self.kind = FaultKind::RequestError;
         }
     }
 
@@ -73,11 +73,11 @@ impl ScheduledFault {
     /// points.
     pub(crate) fn point_action(&self) -> Option<PointAction> {
         match self.kind {
-            Kind::Kill | Kind::PowerLoss => Some(PointAction::Crash),
-            Kind::DiskError | Kind::RequestError => Some(PointAction::IoError),
-            Kind::DiskFull => Some(PointAction::NoSpace),
-            Kind::DiskSlow => Some(PointAction::Delay(disk_slow::delay(self))),
-            Kind::Partition | Kind::Hold => Some(PointAction::Resume),
+            FaultKind::Kill | FaultKind::PowerLoss => Some(PointAction::Crash),
+            FaultKind::DiskError | FaultKind::RequestError => Some(PointAction::IoError),
+            FaultKind::DiskFull => Some(PointAction::NoSpace),
+            FaultKind::DiskSlow => Some(PointAction::Delay(disk_slow::delay(self))),
+            FaultKind::Partition | FaultKind::Hold => Some(PointAction::Resume),
             _ => None,
         }
     }
@@ -140,7 +140,7 @@ impl ScheduledFault {
 /// Wraps a fault that is injected while a node is frozen at a crash point.
 pub(crate) struct AtPoint {
     fault: Box<dyn Nemesis>,
-    kind: Kind,
+    kind: FaultKind,
     action: PointAction,
 }
 
@@ -149,10 +149,10 @@ impl AtPoint {
     pub fn create(fault: &ScheduledFault) -> Option<Box<dyn Nemesis>> {
         let (point, action) = fault.crash_point().zip(fault.point_action())?;
         let duration = Duration::from_millis(fault.duration_ms);
-        if !point.is_at_file() && fault.kind == Kind::DiskSlow {
+        if !point.is_at_file() && fault.kind == FaultKind::DiskSlow {
             return Some(HeldOperation::for_at_most(duration));
         }
-        let nemesis = if fault.hits_operation() && fault.kind != Kind::RequestError {
+        let nemesis = if fault.hits_operation() && fault.kind != FaultKind::RequestError {
             DiskNemesis::at_point(action)
         } else {
             (definition(fault.kind).create)(fault)
@@ -162,7 +162,7 @@ impl AtPoint {
 
     pub(super) fn wrap(
         fault: Box<dyn Nemesis>,
-        kind: Kind,
+        kind: FaultKind,
         action: PointAction,
     ) -> Box<dyn Nemesis> {
         Box::new(Self {
@@ -200,7 +200,7 @@ impl Nemesis for AtPoint {
             tokio::time::sleep(HOLD_BEFORE_CRASH.saturating_sub(freeze.elapsed)).await;
         }
 
-        if self.kind == Kind::PowerLoss {
+        if self.kind == FaultKind::PowerLoss {
             tokio::time::sleep(STALL_BEFORE_POWER_LOSS).await;
         }
         if self.action == PointAction::Crash {

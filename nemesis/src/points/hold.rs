@@ -4,7 +4,7 @@
 //! Proof: the server was stopped at the point.
 
 use super::{AtPoint, PointSource, source};
-use crate::{Context, Effect, FaultTarget, Kind, Nemesis, Result, proof_from};
+use crate::{Context, Effect, FaultKind, FaultTarget, Nemesis, Result, proof_from};
 use async_trait::async_trait;
 use serde_json::json;
 use std::time::Duration;
@@ -31,7 +31,7 @@ impl HeldOperation {
     pub fn for_at_most(limit: Duration) -> Box<dyn Nemesis> {
         AtPoint::wrap(
             Box::new(Self { node: None, limit }),
-            Kind::DiskSlow,
+            FaultKind::DiskSlow,
             PointAction::Delay(limit),
         )
     }

@@ -5,7 +5,7 @@
 
 use crate::cluster::impact;
 use crate::planning::overlap::{clashes, cuts_power_during, stops_servers};
-use crate::{FaultTarget, Kind, ScheduledFault, View};
+use crate::{FaultKind, FaultTarget, ScheduledFault, View};
 use parking_lot::Mutex;
 use std::time::Duration;
 use testbed::NodeId;
@@ -43,12 +43,12 @@ impl FaultState<'_> {
     /// hit while it runs.
     fn has_hit(&self) -> bool {
         self.stage >= Stage::InForce
-            || (self.stage, self.fault.kind) == (Stage::Injecting, Kind::Maintenance)
+            || (self.stage, self.fault.kind) == (Stage::Injecting, FaultKind::Maintenance)
     }
 
     /// Returns whether later steps no longer need to wait for this fault's healing to begin.
     fn is_released(&self) -> bool {
-        self.stage >= Stage::Healing || self.fault.kind == Kind::Maintenance
+        self.stage >= Stage::Healing || self.fault.kind == FaultKind::Maintenance
     }
 
     fn is_in_force(&self) -> bool {
@@ -57,7 +57,8 @@ impl FaultState<'_> {
 
     /// Returns whether the fault is restarting the servers that it has killed.
     fn is_restarting(&self) -> bool {
-        self.stage == Stage::Healing && matches!(self.fault.kind, Kind::Kill | Kind::PowerLoss)
+        self.stage == Stage::Healing
+            && matches!(self.fault.kind, FaultKind::Kill | FaultKind::PowerLoss)
     }
 
     fn has(&self, node: &NodeId) -> bool {

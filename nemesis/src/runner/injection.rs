@@ -6,7 +6,7 @@ use super::{
 };
 use crate::faults::definition;
 use crate::planning::definition::Lifetime;
-use crate::{Effect, Error, FROM_BUCKET, FaultTarget, Kind, Nemesis, Result, ScheduledFault};
+use crate::{Effect, Error, FROM_BUCKET, FaultKind, FaultTarget, Nemesis, Result, ScheduledFault};
 use checker::history::faults::{FaultRecord, RUN_STOPPED, Step};
 use std::time::Duration;
 use systems::DEFAULT_STARTUP_TIMEOUT;
@@ -117,7 +117,7 @@ impl Run<'_> {
         mut active: Injection,
         in_force: impl FnOnce(),
     ) -> Result<Option<(Injection, Instant)>> {
-        if active.fault.kind == Kind::LoseEverything && self.ctx.system.restores_itself() {
+        if active.fault.kind == FaultKind::LoseEverything && self.ctx.system.restores_itself() {
             active.variant = Some(FROM_BUCKET);
         }
         let intention = Effect::now(self.ctx, active.target.shape.clone());
@@ -222,7 +222,10 @@ impl Run<'_> {
     /// Returns whether healing a crash would only wait for servers that have failed to return from another crash.
     fn awaits_dead_server(&self, active: &Injection) -> bool {
         let is_crash = |fault: &Injection| {
-            matches!(fault.fault.kind, Kind::Kill | Kind::Stop | Kind::PowerLoss)
+            matches!(
+                fault.fault.kind,
+                FaultKind::Kill | FaultKind::Stop | FaultKind::PowerLoss
+            )
         };
         let unhealed = self.unhealed.lock();
         let is_dead = |node: &NodeId| {

@@ -16,7 +16,7 @@ use crate::explore::{Action, Episode, Explorer, FUNCTIONS, MAX_ATTEMPTS, Phase, 
 use crate::faults::disks;
 use crate::scenario::draw::Conditions;
 use crate::scenario::{LoadControl, Scenario};
-use crate::{Capabilities, Kind, Result, ScheduledFault, Stream, Target, View};
+use crate::{Capabilities, FaultKind, Result, ScheduledFault, Stream, Target, View};
 use parking_lot::Mutex;
 use play::Play;
 use std::collections::BTreeMap;
@@ -39,7 +39,7 @@ const REPETITIONS_PER_ABANDONMENT: usize = 5;
 
 /// The kinds of fault that a round leaves out.
 struct Omitted {
-    kinds: Vec<Kind>,
+    kinds: Vec<FaultKind>,
     torn_writes: bool,
 }
 
@@ -152,7 +152,7 @@ impl<'r, 'a> Round<'r, 'a> {
         loop {
             self.explorer.set_activity("await a healthy cluster");
             self.load.set_needed(false);
-            let any_leader = ScheduledFault::new(Kind::Kill, Target::Leader, 0);
+            let any_leader = ScheduledFault::new(FaultKind::Kill, Target::Leader, 0);
             let Some(view) = run.await_turn(&any_leader).await? else {
                 break;
             };
@@ -266,7 +266,10 @@ impl<'r, 'a> Round<'r, 'a> {
     }
 
     fn can_transfer(&self) -> bool {
-        !self.conditions.unavailable.contains_key(&Kind::Transfer)
+        !self
+            .conditions
+            .unavailable
+            .contains_key(&FaultKind::Transfer)
     }
 
     fn has_unexplained_exit(&self) -> bool {
@@ -342,7 +345,7 @@ impl<'r, 'a> Round<'r, 'a> {
             if view.status(&node).is_some() || exit.is_some() {
                 continue;
             }
-            let kill = ScheduledFault::new(Kind::Kill, Target::Nodes(vec![node]), 0);
+            let kill = ScheduledFault::new(FaultKind::Kill, Target::Nodes(vec![node]), 0);
             let kill = self.schedule(kill, false);
             let target = crate::create_nemesis(&kill).select_target(
                 &kill,
@@ -403,11 +406,11 @@ impl<'r, 'a> Round<'r, 'a> {
 }
 
 /// Returns how long to wait for the verdict of an episode that has left some faults unhealed, or `None` if it can have none.
-fn verification_timeout(unhealed: &[Kind], startup_timeout: Duration) -> Option<Duration> {
-    if unhealed.contains(&Kind::Members) || unhealed.contains(&Kind::Wipe) {
+fn verification_timeout(unhealed: &[FaultKind], startup_timeout: Duration) -> Option<Duration> {
+    if unhealed.contains(&FaultKind::Members) || unhealed.contains(&FaultKind::Wipe) {
         // Nothing is verified while a member is missing.
         None
-    } else if unhealed.contains(&Kind::Maintenance) {
+    } else if unhealed.contains(&FaultKind::Maintenance) {
         // No failure can be proved while a task is not undone, so only a prompt recovery is worth waiting for.
         Some(startup_timeout)
     } else {
@@ -421,13 +424,16 @@ mod tests {
 
     #[test]
     fn only_a_missing_member_or_an_unfinished_task_shortens_the_wait_for_a_verdict() {
-        let timeout_s = |unhealed: &[Kind]| {
+        let timeout_s = |unhealed: &[FaultKind]| {
             verification_timeout(unhealed, Duration::from_secs(30)).map(|time| time.as_secs())
         };
         assert_eq!(timeout_s(&[]), Some(150));
-        assert_eq!(timeout_s(&[Kind::Kill, Kind::Maintenance]), Some(30));
-        assert_eq!(timeout_s(&[Kind::Maintenance, Kind::Wipe]), None);
-        let shortening = Kind::injected().filter(|kind| timeout_s(&[*kind]) != Some(150));
+        assert_eq!(
+            timeout_s(&[FaultKind::Kill, FaultKind::Maintenance]),
+            Some(30)
+        );
+        assert_eq!(timeout_s(&[FaultKind::Maintenance, FaultKind::Wipe]), None);
+        let shortening = FaultKind::injected().filter(|kind| timeout_s(&[*kind]) != Some(150));
         let mut names = Vec::from_iter(shortening.map(|kind| kind.to_string()));
         names.sort();
         assert_eq!(names, ["maintenance", "members", "wipe"]);

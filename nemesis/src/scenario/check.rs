@@ -4,7 +4,7 @@ use super::Scenario;
 use super::step::{ALL, FOLLOWERS, Inject, LEADER, Names, PlannedHit, Proof, Step, Wait};
 use crate::explore::Phase;
 use crate::planning::scheduled::outside;
-use crate::{FaultPlan, Kind, ScheduledFault, Target};
+use crate::{FaultKind, FaultPlan, ScheduledFault, Target};
 use itertools::Itertools;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,19 +18,19 @@ const MAX_FILL_WRITES: u64 = 500;
 const MAX_WEIGHT: u64 = 1_000;
 const MAX_NODES: usize = 9;
 /// The faults that can stay active while other steps run. The others wait for the cluster, or choose their own nodes.
-const LASTING_KINDS: [Kind; 12] = [
-    Kind::Kill,
-    Kind::PowerLoss,
-    Kind::Pause,
-    Kind::Partition,
-    Kind::Hold,
-    Kind::SlowLink,
-    Kind::DiskSlow,
-    Kind::Starve,
-    Kind::Transfer,
-    Kind::Members,
-    Kind::Wipe,
-    Kind::LoseEverything,
+const LASTING_KINDS: [FaultKind; 12] = [
+    FaultKind::Kill,
+    FaultKind::PowerLoss,
+    FaultKind::Pause,
+    FaultKind::Partition,
+    FaultKind::Hold,
+    FaultKind::SlowLink,
+    FaultKind::DiskSlow,
+    FaultKind::Starve,
+    FaultKind::Transfer,
+    FaultKind::Members,
+    FaultKind::Wipe,
+    FaultKind::LoseEverything,
 ];
 
 /// What is wrong, and the path of its top-level field in the file.
@@ -97,7 +97,7 @@ impl Scope {
             Step::Fault(step) => {
                 if !LASTING_KINDS.contains(&step.kind) {
                     let kinds = LASTING_KINDS.iter().join(", ");
-                    let other = if step.kind == Kind::Maintenance {
+                    let other = if step.kind == FaultKind::Maintenance {
                         "task"
                     } else {
                         "scheduled"
@@ -109,7 +109,7 @@ impl Scope {
                 }
                 self.servers(&[&step.target, &step.peers.clone().unwrap_or_default()])?;
                 let mut planned = ScheduledFault::new(step.kind, Target::Leader, 0);
-                if step.kind == Kind::LoseEverything && step.target.is_all() {
+                if step.kind == FaultKind::LoseEverything && step.target.is_all() {
                     planned.target = Target::All;
                 }
                 planned.variant = step.variant;

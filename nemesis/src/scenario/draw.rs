@@ -3,7 +3,7 @@
 use super::step::{Need, NewSettings, Release, Step, Values, Wait};
 use crate::explore::Phase;
 use crate::faults::definition;
-use crate::{Capabilities, Kind, Stream};
+use crate::{Capabilities, FaultKind, Stream};
 use itertools::Itertools;
 use std::collections::BTreeMap;
 use systems::{BucketUse, Promises, Task, Writers};
@@ -30,7 +30,7 @@ pub(crate) struct Conditions {
     pub restart: Restart,
     pub snapshots: SnapshotRate,
     /// The kinds of fault that cannot be used, each with the reason.
-    pub unavailable: BTreeMap<Kind, String>,
+    pub unavailable: BTreeMap<FaultKind, String>,
     /// Why there are no crash points, if the nodes have no simulated disks.
     pub no_disks: Option<String>,
     /// Why the functions of the servers are not traced. It is only known once they run.
@@ -54,7 +54,7 @@ pub(crate) struct Conditions {
 impl Conditions {
     /// Returns what is known before the cluster runs.
     pub fn new(capabilities: &Capabilities, system: &dyn System) -> Self {
-        let unavailable = Kind::injected().filter_map(|kind| {
+        let unavailable = FaultKind::injected().filter_map(|kind| {
             let error = crate::check(&[kind], capabilities, system).err()?;
             Some((kind, error.to_string()))
         });
@@ -147,19 +147,19 @@ impl Conditions {
         best.has_backups = self.has_backups || self.bucket.is_none();
         best.tasks[0].target = Some(systems::TaskTarget::Any);
         best.nodes = self.nodes;
-        for kind in Kind::injected().filter(|kind| definition(*kind).min_nodes > self.nodes) {
+        for kind in FaultKind::injected().filter(|kind| definition(*kind).min_nodes > self.nodes) {
             best.unavailable.insert(kind, String::new());
         }
         best
     }
 
     /// Returns what a round with these snapshots and these other faults allows.
-    pub fn in_round(&self, snapshots: SnapshotRate, other_faults: &[Kind]) -> Self {
+    pub fn in_round(&self, snapshots: SnapshotRate, other_faults: &[FaultKind]) -> Self {
         let mut round = self.clone();
         (round.snapshots, round.has_other_faults) = (snapshots, !other_faults.is_empty());
-        round.has_backups &= other_faults.contains(&Kind::LoseEverything);
+        round.has_backups &= other_faults.contains(&FaultKind::LoseEverything);
         // These change the membership, so only the rounds that have drawn them use them.
-        for kind in [Kind::Members, Kind::Wipe] {
+        for kind in [FaultKind::Members, FaultKind::Wipe] {
             if !other_faults.contains(&kind) {
                 round.unavailable.insert(kind, String::new());
             }
@@ -198,7 +198,9 @@ impl Conditions {
                     .is_none_or(|bucket| bucket.writers == Writers::One);
                 has_one_writer.then(|| "`bucket.writers` allows no second writer".into())
             }
-            Step::Fault(fault) if fault.kind == Kind::LoseEverything && !self.can_restore() => {
+            Step::Fault(fault)
+                if fault.kind == FaultKind::LoseEverything && !self.can_restore() =>
+            {
                 Some("the store has no `backup`, and does not restore itself from a bucket".into())
             }
             Step::Task(task) => self.why_no_task(

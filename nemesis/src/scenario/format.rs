@@ -5,7 +5,7 @@ use super::step::{
     Fault, Load, Names, NewSettings, PlannedHit, Release, RestartShortcut, Step, Stop, Values, Wait,
 };
 use crate::explore::{Action, Phase};
-use crate::{Kind, ScheduledFault, Target};
+use crate::{FaultKind, ScheduledFault, Target};
 use itertools::Itertools;
 use serde_yaml::Value;
 use serde_yaml::with::singleton_map_recursive;
@@ -258,7 +258,9 @@ fn describe_fault(fault: &Fault, show: Show<'_>) -> String {
     let target = show(&fault.target);
     let label = label.unwrap_or_default();
     match fault.peers.as_ref().map(show) {
-        Some(peers) if fault.kind == Kind::Transfer => format!("leadership transfer to {peers}"),
+        Some(peers) if fault.kind == FaultKind::Transfer => {
+            format!("leadership transfer to {peers}")
+        }
         Some(peers) => format!("{title} between {target} and {peers}{label}"),
         None => format!("{title} of {target}{label}"),
     }

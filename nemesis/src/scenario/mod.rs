@@ -28,7 +28,7 @@ pub use load::{LoadControl, RequestKind};
 pub use variants::ScenarioVariant;
 
 use crate::explore::{Action, Phase, Site};
-use crate::{Capabilities, Error, Kind, Result};
+use crate::{Capabilities, Error, FaultKind, Result};
 use itertools::Itertools;
 use serde::Deserialize;
 use std::collections::BTreeSet;
@@ -208,7 +208,7 @@ impl Scenario {
     }
 
     /// Returns the kinds of fault that its steps name.
-    pub fn kinds(&self) -> BTreeSet<Kind> {
+    pub fn kinds(&self) -> BTreeSet<FaultKind> {
         self.all_steps().flat_map(Step::kinds).collect()
     }
 

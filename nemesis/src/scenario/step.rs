@@ -3,7 +3,7 @@
 use super::Scenario;
 use crate::explore::{Action, Phase, Role, Site};
 use crate::faults::task::TRANSFER_TASK;
-use crate::{Kind, ScheduledFault, Variant};
+use crate::{FaultKind, ScheduledFault, Variant};
 use serde::de::{self, Deserializer};
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::Value;
@@ -132,7 +132,7 @@ pub(crate) enum Count {
 #[serde(deny_unknown_fields)]
 pub(crate) struct Fault {
     #[serde(deserialize_with = "crate::planning::kind::deserialize_kind")]
-    pub kind: Kind,
+    pub kind: FaultKind,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub variant: Option<Variant>,
     #[serde(default = "Names::leader")]
@@ -514,18 +514,22 @@ impl Step {
     }
 
     /// Returns the kinds of fault that this step itself names.
-    pub fn kinds(&self) -> Vec<Kind> {
+    pub fn kinds(&self) -> Vec<FaultKind> {
         let own = match self {
             Self::Fault(fault) => Some(fault.kind),
-            Self::Stop(stop) if stop.release.is_some() => Some(Kind::Upgrade),
-            Self::Stop(_) => Some(Kind::Stop),
-            Self::Task(task) if task.name.as_deref() == Some(TRANSFER_TASK) => Some(Kind::Transfer),
-            Self::Task(_) => Some(Kind::Maintenance),
+            Self::Stop(stop) if stop.release.is_some() => Some(FaultKind::Upgrade),
+            Self::Stop(_) => Some(FaultKind::Stop),
+            Self::Task(task) if task.name.as_deref() == Some(TRANSFER_TASK) => {
+                Some(FaultKind::Transfer)
+            }
+            Self::Task(_) => Some(FaultKind::Maintenance),
             Self::Scheduled(fault) => Some(fault.kind),
-            Self::HoldRequests(_) => Some(Kind::Hold),
-            Self::Takeover(_) => Some(Kind::Takeover),
+            Self::HoldRequests(_) => Some(FaultKind::Hold),
+            Self::Takeover(_) => Some(FaultKind::Takeover),
             Self::Inject(inject) if inject.holds() => Some(Action::Hold.kind()),
-            Self::Inject(inject) if inject.phase == Phase::Maintenance => Some(Kind::Maintenance),
+            Self::Inject(inject) if inject.phase == Phase::Maintenance => {
+                Some(FaultKind::Maintenance)
+            }
             _ => None,
         };
         let hits = self.hits().iter().map(|hit| hit.action.kind());

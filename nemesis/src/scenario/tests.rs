@@ -223,16 +223,19 @@ fn the_shorter_variants_of_a_witness_keep_its_hand_over() {
 
 #[test]
 fn each_milder_variant_changes_one_thing_and_is_a_valid_scenario() {
-    let with_kills = filled().with_power_losses_as(Kind::Kill);
-    let untorn = filled().with_power_losses_as(Kind::PowerLoss);
+    let with_kills = filled().with_power_losses_as(FaultKind::Kill);
+    let untorn = filled().with_power_losses_as(FaultKind::PowerLoss);
     let without_network = filled().without_network_faults().unwrap().scenario;
     let without_points = filled().without_points().unwrap().scenario;
-    assert_eq!(with_kills.kinds(), [Kind::Kill, Kind::Partition].into());
+    assert_eq!(
+        with_kills.kinds(),
+        [FaultKind::Kill, FaultKind::Partition].into()
+    );
     assert!(filled().tears_writes() && !untorn.tears_writes());
     assert_eq!(untorn.kinds(), filled().kinds());
     assert_eq!(
         without_network.kinds(),
-        [Kind::Kill, Kind::PowerLoss].into()
+        [FaultKind::Kill, FaultKind::PowerLoss].into()
     );
     assert!(without_points.hits().is_empty() && without_points.tears_writes());
     for variant in [with_kills, untorn, without_network, without_points] {

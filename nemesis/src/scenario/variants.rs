@@ -4,7 +4,7 @@
 use super::Scenario;
 use super::step::{Count, FOLLOWERS, Fault, Inject, LEADER, Names, Naming, PlannedHit, Step, Wait};
 use crate::explore::{Action, Phase, Role, Site};
-use crate::{Kind, Variant};
+use crate::{FaultKind, Variant};
 use itertools::Itertools;
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -317,23 +317,23 @@ impl Scenario {
             Step::Fault(fault) if fault.target == *absent => Some(fault),
             _ => None,
         })?;
-        if ![Kind::Partition, Kind::Hold].contains(&fault.kind) {
+        if ![FaultKind::Partition, FaultKind::Hold].contains(&fault.kind) {
             return None;
         }
         let change = format!("a kill instead of the {}", fault.kind);
-        (fault.kind, fault.variant, fault.peers) = (Kind::Kill, None, None);
+        (fault.kind, fault.variant, fault.peers) = (FaultKind::Kill, None, None);
         Some(self.variant(change, steps))
     }
 
     /// Returns whether a power loss keeps a part of the unsynced data.
     pub fn tears_writes(&self) -> bool {
-        *self != self.with_power_losses_as(Kind::PowerLoss)
+        *self != self.with_power_losses_as(FaultKind::PowerLoss)
     }
 
     /// Replaces all power losses by plain faults of this kind, which is a kill or a power loss.
-    pub fn with_power_losses_as(&self, kind: Kind) -> Self {
-        let replace = |own: &mut Kind, variant: &mut Option<Variant>| {
-            if *own == Kind::PowerLoss {
+    pub fn with_power_losses_as(&self, kind: FaultKind) -> Self {
+        let replace = |own: &mut FaultKind, variant: &mut Option<Variant>| {
+            if *own == FaultKind::PowerLoss {
                 (*own, *variant) = (kind, None);
             }
         };
@@ -351,11 +351,11 @@ impl Scenario {
             };
             for hit in hits
                 .iter_mut()
-                .filter(|hit| hit.action.kind() == Kind::PowerLoss)
+                .filter(|hit| hit.action.kind() == FaultKind::PowerLoss)
             {
                 let action = match (kind, hit.action) {
-                    (Kind::Kill, Action::PowerLossAll) => Action::KillAll,
-                    (Kind::Kill, _) => Action::Kill,
+                    (FaultKind::Kill, Action::PowerLossAll) => Action::KillAll,
+                    (FaultKind::Kill, _) => Action::Kill,
                     (_, Action::PowerLossAll) => Action::PowerLossAll,
                     _ => Action::PowerLoss,
                 };

@@ -1,7 +1,7 @@
 //! Schedules the faults of a run: one kind of fault, at times that hit checkpoints of all ages.
 
 use crate::spec::Span;
-use nemesis::{Kind, ScheduledFault, Shape, Target, Variant};
+use nemesis::{FaultKind, ScheduledFault, Shape, Target, Variant};
 use rand::RngExt;
 use results::experiment::{CellSetup, Fault, Interval};
 use std::time::Duration;
@@ -149,18 +149,18 @@ pub(super) fn bare(fault: Fault) -> Option<ScheduledFault> {
 }
 
 /// Returns what the nemesis injects for a fault.
-pub fn injection(fault: Fault) -> Option<(Kind, Target, Option<Variant>)> {
+pub fn injection(fault: Fault) -> Option<(FaultKind, Target, Option<Variant>)> {
     let isolate_leader = Variant::Partition(Shape::LeaderAlone);
     Some(match fault {
         Fault::Control => return None,
-        Fault::KillLeader => (Kind::Kill, Target::Leader, None),
-        Fault::PauseLeader => (Kind::Pause, Target::Leader, None),
-        Fault::KillFollower => (Kind::Kill, Target::Follower, None),
-        Fault::KillAll => (Kind::Kill, Target::All, None),
-        Fault::PowerLoss => (Kind::PowerLoss, Target::All, None),
-        Fault::Lag => (Kind::Lag, Target::Follower, None),
-        Fault::Partition => (Kind::Partition, Target::Leader, Some(isolate_leader)),
-        Fault::LoseEverything => (Kind::LoseEverything, Target::All, None),
+        Fault::KillLeader => (FaultKind::Kill, Target::Leader, None),
+        Fault::PauseLeader => (FaultKind::Pause, Target::Leader, None),
+        Fault::KillFollower => (FaultKind::Kill, Target::Follower, None),
+        Fault::KillAll => (FaultKind::Kill, Target::All, None),
+        Fault::PowerLoss => (FaultKind::PowerLoss, Target::All, None),
+        Fault::Lag => (FaultKind::Lag, Target::Follower, None),
+        Fault::Partition => (FaultKind::Partition, Target::Leader, Some(isolate_leader)),
+        Fault::LoseEverything => (FaultKind::LoseEverything, Target::All, None),
     })
 }
 

@@ -7,7 +7,7 @@ use super::interleaved::VariantPair;
 use crate::exit::{Failure, Result};
 use crate::run::prepare;
 use crate::spec::{Adaptable, Span, TestSpec};
-use nemesis::{Kind, ScheduledFault, Target};
+use nemesis::{FaultKind, ScheduledFault, Target};
 use std::time::Duration;
 
 /// Time before the first fault.
@@ -43,7 +43,7 @@ pub(crate) fn align_variants(
         left_out.dedup();
         a.nemesis
             .retain(|name| prepare::targeted_fault(name).is_some());
-        let has_target = |kind: &Kind| {
+        let has_target = |kind: &FaultKind| {
             a.nemesis
                 .iter()
                 .filter_map(|name| prepare::targeted_fault(name))
@@ -53,7 +53,7 @@ pub(crate) fn align_variants(
             kinds
                 .iter()
                 .filter(|kind| !has_target(kind))
-                .map(Kind::to_string),
+                .map(FaultKind::to_string),
         );
         a.nemesis.extend(others);
         b.nemesis.clone_from(&a.nemesis);
@@ -117,15 +117,15 @@ pub(crate) fn schedule(spec: &TestSpec, seed: u64) -> Result<Vec<ScheduledFault>
     {
         return Ok(spec.schedule.clone());
     }
-    let mut kinds: Vec<Kind> = spec
+    let mut kinds: Vec<FaultKind> = spec
         .nemesis
         .iter()
         .flat_map(|name| nemesis::parse_kind(name))
         .collect();
-    if !spec.schedule.is_empty() || !kinds.contains(&Kind::Kill) {
+    if !spec.schedule.is_empty() || !kinds.contains(&FaultKind::Kill) {
         return Ok(spec.schedule.clone());
     }
-    kinds.sort_by_key(|kind| *kind != Kind::Kill);
+    kinds.sort_by_key(|kind| *kind != FaultKind::Kill);
     let default_length_spec = TestSpec {
         time: TestSpec::default().time,
         ..spec.clone()
@@ -140,7 +140,7 @@ pub(crate) fn schedule(spec: &TestSpec, seed: u64) -> Result<Vec<ScheduledFault>
         .faults
         .swap_remove(0);
         let fault = match kind {
-            Kind::Kill => drawn.with(|fault| {
+            FaultKind::Kill => drawn.with(|fault| {
                 fault.target = Target::Leader;
                 fault.duration_ms = KILL_MS;
             }),
@@ -204,7 +204,12 @@ mod tests {
             let kinds = Vec::from_iter(faults.iter().map(|fault| fault.kind));
             assert_eq!(
                 kinds,
-                [Kind::Kill, Kind::Pause, Kind::Partition, Kind::Kill]
+                [
+                    FaultKind::Kill,
+                    FaultKind::Pause,
+                    FaultKind::Partition,
+                    FaultKind::Kill
+                ]
             );
             assert!(faults[0].target == Target::Leader && faults[3].target == Target::Leader);
         }

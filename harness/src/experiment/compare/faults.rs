@@ -6,7 +6,7 @@ use crate::run::checks::evaluation::{CheckedRun, ledgers_of};
 use crate::spec::{Span, TestSpec};
 use checker::Validity;
 
-use nemesis::{Kind, ScheduledFault};
+use nemesis::{FaultKind, ScheduledFault};
 use rand::RngExt;
 use results::RunInterval;
 use results::experiment::{Check, Fault, Trial};
@@ -71,7 +71,7 @@ pub(super) fn spec(base: &TestSpec, faults: &[Fault], demotion: Duration, seed: 
         if *fault == Fault::PowerLoss {
             spec.prefill.0 = spec.prefill.0.min(MAX_POWER_LOSS_STATE_BYTES);
         }
-        let pause_ms = if kind == Kind::PowerLoss {
+        let pause_ms = if kind == FaultKind::PowerLoss {
             // When the probes succeed again, each client may still wait for a request that was lost.
             base.deadline.millis() + PAUSE_MS
         } else if number as usize == faults.len() {
@@ -79,7 +79,7 @@ pub(super) fn spec(base: &TestSpec, faults: &[Fault], demotion: Duration, seed: 
         } else {
             PAUSE_MS.max(demotion.as_millis() as u64) + random.random_range(0..RANDOM_PAUSE_MS)
         };
-        let steady_within_ms = if kind == Kind::PowerLoss {
+        let steady_within_ms = if kind == FaultKind::PowerLoss {
             STEADY_AFTER_POWER_LOSS_MS
         } else {
             STEADY_WITHIN_MS
@@ -182,10 +182,10 @@ mod tests {
         assert_eq!(
             kinds,
             [
-                (Kind::Kill, wait),
-                (Kind::Partition, wait),
-                (Kind::Pause, wait),
-                (Kind::Lag, None)
+                (FaultKind::Kill, wait),
+                (FaultKind::Partition, wait),
+                (FaultKind::Pause, wait),
+                (FaultKind::Lag, None)
             ]
         );
     }

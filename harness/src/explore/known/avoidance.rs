@@ -8,7 +8,7 @@
 
 use super::matching::is_unlocated;
 use itertools::Itertools;
-use nemesis::Kind;
+use nemesis::FaultKind;
 use nemesis::explore::{Action, Avoided, Explorer};
 use results::explore::{
     Cause, Finding, KnownFinding, Observation, Summary, Trigger, has_effect_of, kinds,
@@ -293,7 +293,7 @@ impl LeftOut {
             }
             Trigger::ShortInterval(_) => self.short_interval = true,
             Trigger::Fault("torn-write") => self.faults.torn_writes = true,
-            Trigger::Fault("request-error") => self.faults.kinds.push(Kind::RequestError),
+            Trigger::Fault("request-error") => self.faults.kinds.push(FaultKind::RequestError),
             Trigger::Fault(name) => self.faults.kinds.push(
                 Explorer::EXCLUDABLE
                     .into_iter()
@@ -397,7 +397,7 @@ mod tests {
         assert_eq!(avoided(&torn, false), (false, vec![]));
         assert_eq!(
             avoided(&["torn-write", "power-loss", "torn-write"], true),
-            (false, vec![Kind::PowerLoss])
+            (false, vec![FaultKind::PowerLoss])
         );
         assert_eq!(
             avoided(&["torn-write", "kill", "torn-write"], true),

@@ -6,7 +6,7 @@
 use super::super::cause::COMMON_KINDS;
 use super::super::replay::{NO_POWER_LOSS, Replay, Variant};
 use super::super::violation::{Setup, Violation};
-use nemesis::Kind;
+use nemesis::FaultKind;
 use results::explore::{Cause, KnownFinding, Trigger};
 
 #[derive(Debug, PartialEq)]
@@ -84,7 +84,7 @@ pub(in crate::explore) fn control(
             Some(replay.with_sync(point.parse().ok()?))
         }
         Trigger::Fault(_) if replay.loses_power() => {
-            Some(replay.with_power_losses_as(NO_POWER_LOSS, Kind::Kill))
+            Some(replay.with_power_losses_as(NO_POWER_LOSS, FaultKind::Kill))
         }
         Trigger::ShortInterval(_) => Some(replay.with_setting(setup.longer_interval.as_ref()?)),
         Trigger::Task(name) => replay.without_task(name),

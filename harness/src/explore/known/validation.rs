@@ -1,7 +1,7 @@
 //! Refuses an entry that has an unknown word, or that would match nearly everything. Either would make a night green in silence.
 
 use super::super::cause::COMMON_KINDS;
-use nemesis::Kind;
+use nemesis::FaultKind;
 use nemesis::explore::{Action, Phase};
 use results::explore::{Cause, KnownFinding, kinds};
 use testbed::disk::Point;
@@ -51,7 +51,7 @@ pub(super) fn check(entry: &KnownFinding) -> Result<(), String> {
 /// Checks an entry as it is written.
 pub(super) fn check_words(entry: &KnownFinding) -> Result<(), String> {
     let KnownFinding { matches, avoid, .. } = entry;
-    let faults = Vec::from_iter(Kind::injected().map(Kind::name));
+    let faults = Vec::from_iter(FaultKind::injected().map(FaultKind::name));
     // The conditions say more about these.
     let mut conditions = [&CONDITIONS[..], &faults].concat();
     conditions.retain(|name| !["power-loss", "disk-error", "disk-full"].contains(name));

@@ -2,7 +2,7 @@
 
 use super::{Draft, set_unless_given};
 use crate::spec::{Adaptable, TestSpec};
-use nemesis::Kind;
+use nemesis::FaultKind;
 use results::explore::Cause;
 
 pub(super) struct RoundKind {
@@ -12,7 +12,7 @@ pub(super) struct RoundKind {
     is_possible: fn(&Draft<'_>) -> bool,
     pub apply: fn(&mut TestSpec),
     /// A fault that it has for certain.
-    pub fault: Option<Kind>,
+    pub fault: Option<FaultKind>,
     pub writes: Writes,
 }
 
@@ -41,7 +41,7 @@ const DISASTER: RoundKind = RoundKind {
     period: 18,
     is_possible: can_restore,
     apply: add_disaster,
-    fault: Some(Kind::LoseEverything),
+    fault: Some(FaultKind::LoseEverything),
     ..ORDINARY
 };
 
@@ -52,7 +52,7 @@ static SPECIAL: [RoundKind; 5] = [
         period: 6,
         is_possible: can_enlarge,
         apply: |spec| spec.nodes += 1,
-        fault: Some(Kind::Members),
+        fault: Some(FaultKind::Members),
         ..ORDINARY
     },
     RoundKind {
@@ -96,13 +96,13 @@ impl RoundKind {
 
     /// Returns whether it restores backups. It then has the default options and workloads, which the description's `backup` was written for.
     pub fn restores(&self) -> bool {
-        self.fault == Some(Kind::LoseEverything)
+        self.fault == Some(FaultKind::LoseEverything)
     }
 }
 
 /// Makes the loss of all disks the only other fault. To save time, the round verifies few of its backups.
 fn add_disaster(spec: &mut TestSpec) {
-    spec.nemesis = vec![Kind::LoseEverything.to_string()];
+    spec.nemesis = vec![FaultKind::LoseEverything.to_string()];
     set_unless_given(spec, "backup.verify", "last".into());
 }
 

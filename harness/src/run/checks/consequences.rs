@@ -1,7 +1,7 @@
 //! What each kind of fault does to a server, as far as the checks of the servers must allow for it.
 
 use checker::history::faults::FaultRecord;
-use nemesis::Kind;
+use nemesis::FaultKind;
 
 /// The consequences of a fault for the nodes that it targets.
 #[derive(Clone, Copy)]
@@ -48,60 +48,63 @@ impl Consequences {
     pub fn from_record(record: &FaultRecord) -> Self {
         if record.variant == nemesis::FROM_BUCKET {
             // Healing only starts the servers.
-            return Self::new(Kind::Kill);
+            return Self::new(FaultKind::Kill);
         }
         Self::new(record.kind)
     }
 
     // There is no wildcard arm, so that a new fault does not compile until its consequences are stated.
-    pub fn new(kind: Kind) -> Self {
+    pub fn new(kind: FaultKind) -> Self {
         match kind {
-            Kind::Kill | Kind::Stop | Kind::PowerLoss | Kind::Upgrade => Self {
+            FaultKind::Kill | FaultKind::Stop | FaultKind::PowerLoss | FaultKind::Upgrade => Self {
                 failed_heal: FailedHeal::OverAtRestart,
                 ..Self::STRICT
             },
-            Kind::Lag | Kind::Reboot => Self {
+            FaultKind::Lag | FaultKind::Reboot => Self {
                 failed_heal: FailedHeal::OverAtFailure,
                 ..Self::STRICT
             },
-            Kind::Corrupt => Self {
+            FaultKind::Corrupt => Self {
                 disk: DiskEffect::Corruption,
                 failed_heal: FailedHeal::OverAtFailure,
                 ..Self::STRICT
             },
-            Kind::DiskFull | Kind::DiskError | Kind::DiskHang | Kind::RequestError => Self {
+            FaultKind::DiskFull
+            | FaultKind::DiskError
+            | FaultKind::DiskHang
+            | FaultKind::RequestError => Self {
                 disk: DiskEffect::Errors,
                 stalls: true,
                 failed_heal: FailedHeal::OverAtFailure,
                 ..Self::STRICT
             },
-            Kind::DiskSlow => Self {
+            FaultKind::DiskSlow => Self {
                 stalls: true,
                 failed_heal: FailedHeal::OverAtFailure,
                 ..Self::STRICT
             },
-            Kind::Starve => Self {
+            FaultKind::Starve => Self {
                 stalls: true,
                 ..Self::STRICT
             },
-            Kind::Transfer | Kind::Maintenance => Self {
+            FaultKind::Transfer | FaultKind::Maintenance => Self {
                 needs_recovery: false,
                 ..Self::STRICT
             },
-            Kind::Pause
-            | Kind::Partition
-            | Kind::Members
-            | Kind::SlowLink
-            | Kind::Clock
-            | Kind::LoseEverything
-            | Kind::Archive
-            | Kind::Hold
-            | Kind::ClientClock
-            | Kind::Wipe
-            | Kind::Join
-            | Kind::Takeover
-            | Kind::UnexpectedExit
-            | Kind::HostLost => Self::STRICT,
+            FaultKind::Pause
+            | FaultKind::Partition
+            | FaultKind::Members
+            | FaultKind::SlowLink
+            | FaultKind::Clock
+            | FaultKind::LoseEverything
+            | FaultKind::Archive
+            | FaultKind::Hold
+            | FaultKind::ClientClock
+            | FaultKind::Wipe
+            | FaultKind::Join
+            | FaultKind::Takeover
+            | FaultKind::UnexpectedExit
+            | FaultKind::HostLost => Self::STRICT,
         }
     }
 }

@@ -346,7 +346,7 @@ fn exits(faults: &[FaultRecord], quotations: &Quotations) -> Vec<Exit> {
                 .map_or("it logged nothing".into(), |report| {
                     quotations.for_exit(report)
                 }),
-            with_host: record.kind == nemesis::Kind::HostLost,
+            with_host: record.kind == nemesis::FaultKind::HostLost,
         })
         .collect()
 }
@@ -647,7 +647,7 @@ pub(crate) mod tests {
             fault: 7,
             step: Step::Failed,
             time: 5_000_000,
-            kind: nemesis::Kind::UnexpectedExit,
+            kind: nemesis::FaultKind::UnexpectedExit,
             traits: None,
             variant: String::new(),
             targets: vec!["n2".into()],

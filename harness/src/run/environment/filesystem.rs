@@ -3,7 +3,7 @@
 use crate::exit::{Failure, Result};
 use crate::run::prepare::PreparedRun;
 use crate::spec::TestSpec;
-use nemesis::Kind;
+use nemesis::FaultKind;
 use systems::System;
 use testbed::disk::Filesystem;
 
@@ -20,8 +20,8 @@ pub fn check(spec: &TestSpec, system: &dyn System) -> Result<()> {
 }
 
 /// Returns a warning if the spec asks for a stricter level than the default, and none of these faults uses it.
-pub fn unused(spec: &TestSpec, kinds: &[Kind]) -> Option<&'static str> {
-    (spec.filesystem == Some(Filesystem::Posix) && !kinds.contains(&Kind::PowerLoss))
+pub fn unused(spec: &TestSpec, kinds: &[FaultKind]) -> Option<&'static str> {
+    (spec.filesystem == Some(Filesystem::Posix) && !kinds.contains(&FaultKind::PowerLoss))
         .then_some("filesystem: this has no effect without the fault power-loss")
 }
 

@@ -8,7 +8,7 @@ use crate::spec::TestSpec;
 use checker::Outcome;
 use futures::future::join_all;
 use itertools::Itertools;
-use nemesis::Kind;
+use nemesis::FaultKind;
 use std::time::{Duration, Instant};
 
 /// Number of consecutive bursts that must be slow. The first may only be opening connections.
@@ -54,7 +54,7 @@ fn describe(spec: &TestSpec, served_per_s: f64) -> String {
     let rate = (served_per_s as u64 / 2).max(1);
     let min_ops = spec.min_ops.min(rate * spec.time.0.as_secs() / 4).max(1);
     // At a low rate, the log is not compacted before `lag` gives up. A test of nothing else keeps it, or it would have no fault.
-    let lag = Kind::Lag.to_string();
+    let lag = FaultKind::Lag.to_string();
     let nemesis = if spec.nemesis.contains(&lag) && spec.nemesis.len() > 1 {
         let others = spec.nemesis.iter().filter(|kind| **kind != lag);
         format!(", nemesis: [{}]", others.format(", "))

@@ -159,7 +159,7 @@ async fn faults_that_were_begun_are_named_and_a_torn_last_line_is_no_error() {
             fault,
             step,
             time: 1,
-            kind: crate::Kind::Partition,
+            kind: crate::FaultKind::Partition,
             traits: None,
             variant: "one".into(),
             targets: vec!["n3".into()],

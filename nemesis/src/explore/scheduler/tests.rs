@@ -146,7 +146,7 @@ fn the_next_round_allows_the_scenarios_that_have_not_started() {
         let needs =
             scheduler.round_needs(&Vec::from_iter(crate::random_kinds()), &Avoided::default());
         assert_eq!(needs.has_rare_snapshots, is_rare);
-        assert_eq!(needs.kinds.contains(&Kind::Wipe), wipes);
+        assert_eq!(needs.kinds.contains(&FaultKind::Wipe), wipes);
     }
 }
 
@@ -155,7 +155,10 @@ fn a_scenario_whose_fault_no_round_draws_does_not_prevent_rare_snapshots() {
     let mut scheduler = scheduler(&["rejoin", "short-lived-leaders"]);
     scheduler.remember("short-lived-leaders");
     let is_rare = |kind| (scheduler.round_needs(&[kind], &Avoided::default())).has_rare_snapshots;
-    assert_eq!([Kind::Wipe, Kind::Kill].map(is_rare), [false, true]);
+    assert_eq!(
+        [FaultKind::Wipe, FaultKind::Kill].map(is_rare),
+        [false, true]
+    );
 }
 
 #[tokio::test(start_paused = true)]

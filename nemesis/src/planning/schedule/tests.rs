@@ -20,7 +20,7 @@ fn a_default_minute_has_twenty_faults_two_lags_every_kind_and_every_partition() 
     for seed in 0..300 {
         let plan = minute_plan(seed);
         assert!(plan.faults.len() >= 20, "{plan}");
-        assert!(plan.count(Kind::Lag) >= 2, "{plan}");
+        assert!(plan.count(FaultKind::Lag) >= 2, "{plan}");
         assert_eq!(
             plan.kinds(),
             crate::DEFAULT_KINDS.into_iter().collect(),
@@ -61,16 +61,16 @@ fn the_same_seed_gives_the_same_plan_and_another_seed_another() {
 
 #[test]
 fn leaving_out_a_kind_does_not_change_the_targets_of_others() {
-    let targets = |kinds: &[Kind]| {
+    let targets = |kinds: &[FaultKind]| {
         let schedule = Schedule::new(5, Duration::from_secs(60), kinds);
         let kills = schedule.generate(42).unwrap().faults.into_iter();
-        let kills = kills.filter(|fault| fault.kind == Kind::Kill);
+        let kills = kills.filter(|fault| fault.kind == FaultKind::Kill);
         kills
             .map(|fault| fault.target.clone())
             .take(5)
             .collect::<Vec<_>>()
     };
-    assert_eq!(targets(&crate::DEFAULT_KINDS), targets(&[Kind::Kill]));
+    assert_eq!(targets(&crate::DEFAULT_KINDS), targets(&[FaultKind::Kill]));
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn a_plan_survives_being_stored() {
 
 #[test]
 fn a_shape_that_needs_more_nodes_is_reported_as_left_out() {
-    let schedule = Schedule::new(3, Duration::from_secs(30), &[Kind::Partition]);
+    let schedule = Schedule::new(3, Duration::from_secs(30), &[FaultKind::Partition]);
     let plan = schedule.generate(42).unwrap();
     assert_eq!(plan.left_out, [Shape::MajorityRing]);
     assert!(
@@ -109,11 +109,15 @@ fn a_run_too_short_for_any_fault_is_refused_with_the_time_it_takes() {
 #[test]
 fn whether_any_fault_fits_does_not_depend_on_the_seed() {
     // There is time for a kill, but not for a membership change.
-    let schedule = Schedule::new(3, Duration::from_secs(6), &[Kind::Kill, Kind::Members]);
+    let schedule = Schedule::new(
+        3,
+        Duration::from_secs(6),
+        &[FaultKind::Kill, FaultKind::Members],
+    );
     for seed in 0..100 {
         let plan = schedule.generate(seed).unwrap();
         assert_eq!(
-            (plan.faults.len(), plan.count(Kind::Kill)),
+            (plan.faults.len(), plan.count(FaultKind::Kill)),
             (1, 1),
             "{plan}"
         );
@@ -125,7 +129,7 @@ fn short_runs_still_have_a_lag_and_others_beside_it() {
     let plan = Schedule::new(5, Duration::from_secs(15), &crate::DEFAULT_KINDS)
         .generate(42)
         .unwrap();
-    assert_eq!(plan.count(Kind::Lag), 1, "{plan}");
+    assert_eq!(plan.count(FaultKind::Lag), 1, "{plan}");
     assert!(plan.faults.len() >= 3, "{plan}");
 }
 
@@ -133,7 +137,11 @@ fn short_runs_still_have_a_lag_and_others_beside_it() {
 fn a_chosen_target_replaces_the_decks() {
     let schedule = Schedule {
         target: Some(Target::Leader),
-        ..Schedule::new(5, Duration::from_secs(30), &[Kind::Kill, Kind::Pause])
+        ..Schedule::new(
+            5,
+            Duration::from_secs(30),
+            &[FaultKind::Kill, FaultKind::Pause],
+        )
     };
     let plan = schedule.generate(42).unwrap();
     assert!(
@@ -145,9 +153,13 @@ fn a_chosen_target_replaces_the_decks() {
 
 #[test]
 fn membership_faults_are_planned_only_on_request_and_cover_every_variant() {
-    let plan = Schedule::new(5, Duration::from_secs(60), &[Kind::Transfer, Kind::Members])
-        .generate(42)
-        .unwrap();
+    let plan = Schedule::new(
+        5,
+        Duration::from_secs(60),
+        &[FaultKind::Transfer, FaultKind::Members],
+    )
+    .generate(42)
+    .unwrap();
     let variants_seen: BTreeSet<String> = plan
         .faults
         .iter()

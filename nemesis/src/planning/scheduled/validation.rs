@@ -1,7 +1,7 @@
 //! Validates the optional fields of a fault against its kind.
 
 use super::ScheduledFault;
-use crate::Kind;
+use crate::FaultKind;
 use crate::cluster::links::Shape;
 
 /// The fields of a fault, for suggestions.
@@ -17,9 +17,13 @@ impl ScheduledFault {
             return Some(format!("a fault has no field `{field}`{hint}"));
         }
         let isolates =
-            kind == Kind::Partition && matches!(self.variant_as(), None | Some(Shape::One));
-        let has_peers = isolates || matches!(kind, Kind::Hold | Kind::SlowLink | Kind::Transfer);
-        let tears = kind == Kind::PowerLoss && self.variant.is_some();
+            kind == FaultKind::Partition && matches!(self.variant_as(), None | Some(Shape::One));
+        let has_peers = isolates
+            || matches!(
+                kind,
+                FaultKind::Hold | FaultKind::SlowLink | FaultKind::Transfer
+            );
+        let tears = kind == FaultKind::PowerLoss && self.variant.is_some();
         let fields = serde_json::json!(details);
         let owners = [
             (
@@ -29,21 +33,21 @@ impl ScheduledFault {
             ),
             (
                 "filler",
-                isolates || matches!(kind, Kind::Kill | Kind::Hold),
+                isolates || matches!(kind, FaultKind::Kill | FaultKind::Hold),
                 "kill, hold and the partition `one`",
             ),
-            ("files", kind == Kind::Corrupt, "corrupt"),
-            ("bits", kind == Kind::Corrupt, "corrupt"),
-            ("delay_ms", kind == Kind::DiskSlow, "disk-slow"),
-            ("response", kind == Kind::RequestError, "request-error"),
-            ("task", kind == Kind::Maintenance, "maintenance"),
+            ("files", kind == FaultKind::Corrupt, "corrupt"),
+            ("bits", kind == FaultKind::Corrupt, "corrupt"),
+            ("delay_ms", kind == FaultKind::DiskSlow, "disk-slow"),
+            ("response", kind == FaultKind::RequestError, "request-error"),
+            ("task", kind == FaultKind::Maintenance, "maintenance"),
         ];
         for (field, is_owner, owner) in owners {
             if fields.get(field).is_some() && !is_owner {
                 return Some(format!("`{field}` is for {owner}"));
             }
         }
-        if kind == Kind::RequestError
+        if kind == FaultKind::RequestError
             && self
                 .crash_point()
                 .is_none_or(|point| point.request().is_none())
@@ -53,7 +57,10 @@ impl ScheduledFault {
             );
         }
         if self.failover_within_ms.is_some()
-            && !matches!(kind, Kind::Kill | Kind::Pause | Kind::Partition)
+            && !matches!(
+                kind,
+                FaultKind::Kill | FaultKind::Pause | FaultKind::Partition
+            )
         {
             return Some("`failover_within_ms` is for kill, pause and partition".into());
         }

@@ -9,7 +9,7 @@ use crate::points::{HeldOperation, Trap};
 use crate::runner::injection::Injection;
 use crate::runner::targeting::WHEN;
 use crate::scenario::step::PlannedHit;
-use crate::{Error, FaultTarget, Kind, Result, ScheduledFault, Target, View};
+use crate::{Error, FaultKind, FaultTarget, Result, ScheduledFault, Target, View};
 use std::collections::VecDeque;
 use std::time::Duration;
 use systems::Restart;
@@ -147,7 +147,7 @@ impl Round<'_, '_> {
         let mut killed_sender = None;
         if let Some(change) = change {
             run.announce_healing(&change).await?;
-            if change.fault.kind == Kind::Kill
+            if change.fault.kind == FaultKind::Kill
                 && run.ctx.system.properties().restart == Restart::AllNodes
             {
                 // The follower may not respond until its sender runs again.
@@ -291,7 +291,7 @@ impl Round<'_, '_> {
                 role: reached.site.role,
                 phase: reached.site.phase,
                 skip: trap.skips,
-                variant: fault.variant.filter(|_| fault.kind == Kind::PowerLoss),
+                variant: fault.variant.filter(|_| fault.kind == FaultKind::PowerLoss),
                 duration_ms: fault.duration_ms,
                 replace_leader,
             };
@@ -431,9 +431,9 @@ impl Round<'_, '_> {
         let view = View::without(self.run.ctx, std::slice::from_ref(&reached.node)).await;
         let mut change = ScheduledFault::new(
             if self.can_transfer() {
-                Kind::Transfer
+                FaultKind::Transfer
             } else {
-                Kind::Kill
+                FaultKind::Kill
             },
             Target::Leader,
             0,

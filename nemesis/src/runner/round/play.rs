@@ -38,7 +38,7 @@ use crate::runner::Flow;
 use crate::scenario::Scenario;
 use crate::scenario::format::Narration;
 use crate::scenario::step::{Step, Wait};
-use crate::{Error, Kind, Result, ScheduledFault, View};
+use crate::{Error, FaultKind, Result, ScheduledFault, View};
 use catch_ups::CatchUps;
 use demands::Setbacks;
 use faults::{Active, Restarting};
@@ -228,7 +228,7 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
     /// Returns whether a server exits at every start, although no disk fault of this episode explains that.
     fn has_dead_server(&self) -> bool {
         let is_lasting_disk_fault = |fault: &ScheduledFault| {
-            matches!(fault.kind, Kind::DiskError | Kind::DiskFull) && !fault.is_at_point()
+            matches!(fault.kind, FaultKind::DiskError | FaultKind::DiskFull) && !fault.is_at_point()
         };
         let is_explained = (self.round.episode.lock().schedule.iter()).any(is_lasting_disk_fault);
         !is_explained && self.round.has_crash_loop()
@@ -308,7 +308,7 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
             | Step::Converge => true,
             // Another release may compute another digest.
             Step::Stop(stop) => stop.release.is_none(),
-            Step::Fault(fault) if matches!(fault.kind, Kind::Kill | Kind::PowerLoss) => {
+            Step::Fault(fault) if matches!(fault.kind, FaultKind::Kill | FaultKind::PowerLoss) => {
                 storage.is_none_or(|storage| storage.permitted_losses().is_empty())
             }
             _ => false,

@@ -42,7 +42,7 @@ fn a_power_loss_during_a_hanging_disk_is_refused() {
 
 #[tokio::test(start_paused = true)]
 async fn random_plans_put_power_losses_into_disk_errors() {
-    let kinds = [Kind::DiskError, Kind::PowerLoss];
+    let kinds = [FaultKind::DiskError, FaultKind::PowerLoss];
     let mut plan = Schedule::new(5, Duration::from_secs(50), &kinds)
         .generate(1)
         .unwrap();

@@ -4,7 +4,7 @@ use super::*;
 
 #[tokio::test(start_paused = true)]
 async fn a_kill_is_journaled_injected_verified_and_healed() {
-    let plan = plan(vec![fault(1, Kind::Kill, Target::Leader)]);
+    let plan = plan(vec![fault(1, FaultKind::Kill, Target::Leader)]);
     let trial = trial(&plan, &[], None).await;
     assert_eq!(
         trial.script(),
@@ -53,7 +53,7 @@ async fn two_faults_that_are_healed_together_start_one_server() {
 
 #[tokio::test(start_paused = true)]
 async fn a_pause_of_a_majority_suspends_and_resumes_three_servers() {
-    let plan = plan(vec![fault(1, Kind::Pause, Target::Majority)]);
+    let plan = plan(vec![fault(1, FaultKind::Pause, Target::Majority)]);
     let trial = trial(&plan, &[], None).await;
     assert_eq!(
         trial.script(),
@@ -119,7 +119,7 @@ async fn every_variant_of_a_partition_takes_effect_and_is_healed() {
 
 #[tokio::test(start_paused = true)]
 async fn a_lagging_follower_is_isolated_until_compaction_and_catches_up_from_a_snapshot() {
-    let plan = plan(vec![fault(1, Kind::Lag, Target::Follower)]);
+    let plan = plan(vec![fault(1, FaultKind::Lag, Target::Follower)]);
     let trial = trial(&plan, &[], None).await;
     assert_eq!(
         trial.script(),
@@ -135,7 +135,7 @@ async fn a_lagging_follower_is_isolated_until_compaction_and_catches_up_from_a_s
 
 #[tokio::test(start_paused = true)]
 async fn a_follower_that_catches_up_from_queued_appends_is_isolated_again() {
-    let plan = plan(vec![fault(1, Kind::Lag, Target::Follower)]);
+    let plan = plan(vec![fault(1, FaultKind::Lag, Target::Follower)]);
     // The log grows by 1,000 entries a second. Without resets, the attempts last 3, 6 and 12 seconds.
     for (faults, attempts, snapshots, max_seconds) in [
         (&[Flaw::QueuedAppends(u64::MAX), Flaw::Resets][..], 2, 1, 6),
@@ -157,7 +157,7 @@ async fn a_follower_that_catches_up_from_queued_appends_is_isolated_again() {
 
 #[tokio::test(start_paused = true)]
 async fn a_lag_does_not_wait_for_a_follower_that_has_crashed() {
-    let plan = plan(vec![fault(1, Kind::Lag, Target::Follower)]);
+    let plan = plan(vec![fault(1, FaultKind::Lag, Target::Follower)]);
     let trial = trial(&plan, &[Flaw::CrashesAtSnapshot], None).await;
     let error = &trial.summary.failed[0].1;
     assert_eq!(error, "not healed: n3 exited while it was catching up");
@@ -166,7 +166,7 @@ async fn a_lag_does_not_wait_for_a_follower_that_has_crashed() {
 
 #[tokio::test(start_paused = true)]
 async fn a_transfer_is_proved_by_a_new_leader_and_needs_no_undoing() {
-    let plan = plan(vec![fault(1, Kind::Transfer, Target::Leader)]);
+    let plan = plan(vec![fault(1, FaultKind::Transfer, Target::Leader)]);
     let trial = trial(&plan, &[], None).await;
     assert_eq!(
         trial.script(),
@@ -188,7 +188,7 @@ async fn a_transfer_is_proved_by_a_new_leader_and_needs_no_undoing() {
 
 #[tokio::test(start_paused = true)]
 async fn a_transfer_without_a_new_leader_fails() {
-    let plan = plan(vec![fault(1, Kind::Transfer, Target::Leader)]);
+    let plan = plan(vec![fault(1, FaultKind::Transfer, Target::Leader)]);
     let trial = trial(&plan, &[Flaw::IgnoresTransfer], None).await;
     let error = &trial.summary.failed[0].1;
     assert!(
@@ -202,14 +202,15 @@ async fn a_transfer_without_a_new_leader_fails() {
 
 #[tokio::test(start_paused = true)]
 async fn a_refused_transfer_is_retried_until_a_timeout() {
-    let plan = plan(vec![fault(1, Kind::Transfer, Target::Leader)]);
+    let plan = plan(vec![fault(1, FaultKind::Transfer, Target::Leader)]);
     let trial = trial(&plan, &[Flaw::RefusesTransfer], None).await;
     assert!(trial.cluster.done().matches("refused").count() > 1);
     assert_eq!(trial.summary.failed[0].1, "no standby yet");
 }
 
 fn slow_link(quality: Quality, target: Target) -> ScheduledFault {
-    fault(1, Kind::SlowLink, target).with(|fault| fault.variant = Some(Variant::SlowLink(quality)))
+    fault(1, FaultKind::SlowLink, target)
+        .with(|fault| fault.variant = Some(Variant::SlowLink(quality)))
 }
 
 #[tokio::test(start_paused = true)]
@@ -261,7 +262,7 @@ async fn links_that_stay_fast_fail_the_fault() {
 
 fn clock(jump: Jump) -> FaultPlan {
     plan(vec![
-        fault(1, Kind::Clock, Target::Leader)
+        fault(1, FaultKind::Clock, Target::Leader)
             .with(|fault| fault.variant = Some(Variant::Clock(jump))),
     ])
 }
@@ -315,7 +316,7 @@ async fn a_clock_that_a_time_service_corrects_fails_the_fault() {
 
 #[tokio::test(start_paused = true)]
 async fn a_starved_server_runs_in_cycles_and_is_resumed_afterwards() {
-    let plan = plan(vec![fault(1, Kind::Starve, Target::Leader)]);
+    let plan = plan(vec![fault(1, FaultKind::Starve, Target::Leader)]);
     let trial = trial(&plan, &[], None).await;
     assert_eq!(
         trial.script(),
@@ -335,7 +336,7 @@ async fn a_starved_server_runs_in_cycles_and_is_resumed_afterwards() {
 
 #[tokio::test(start_paused = true)]
 async fn a_server_that_computes_while_it_is_stopped_fails_the_fault() {
-    let plan = plan(vec![fault(1, Kind::Starve, Target::Leader)]);
+    let plan = plan(vec![fault(1, FaultKind::Starve, Target::Leader)]);
     let trial = trial(&plan, &[Flaw::RunsWhileStopped], None).await;
     let error = &trial.summary.failed[0].1;
     assert!(error.starts_with("no effect: n1: ran for "), "{error}");
@@ -387,7 +388,7 @@ async fn a_replaced_server_loses_its_data_and_catches_up_from_a_full_snapshot() 
 #[tokio::test(start_paused = true)]
 async fn a_wiped_server_is_removed_only_after_it_is_dead() {
     let trial = trial(
-        &plan(vec![fault(1, Kind::Wipe, Target::Follower)]),
+        &plan(vec![fault(1, FaultKind::Wipe, Target::Follower)]),
         &[],
         None,
     )
@@ -432,7 +433,7 @@ async fn a_server_without_data_that_is_sent_only_changes_is_not_healed() {
 
 #[tokio::test(start_paused = true)]
 async fn a_server_that_cannot_be_killed_fails_the_fault_after_a_timeout() {
-    let plan = plan(vec![fault(1, Kind::Kill, Target::Leader)]);
+    let plan = plan(vec![fault(1, FaultKind::Kill, Target::Leader)]);
     let trial = trial(&plan, &[Flaw::Unkillable], None).await;
     assert_eq!(
         trial.script(),
@@ -444,7 +445,7 @@ async fn a_server_that_cannot_be_killed_fails_the_fault_after_a_timeout() {
 
 #[tokio::test(start_paused = true)]
 async fn a_rebooted_machine_has_a_new_boot_id_and_a_new_server() {
-    let faults = plan(vec![fault(1, Kind::Reboot, Target::Follower)]);
+    let faults = plan(vec![fault(1, FaultKind::Reboot, Target::Follower)]);
     let trial = trial(&faults, &[], None).await;
     assert_eq!(
         trial.script(),
@@ -463,7 +464,7 @@ async fn a_rebooted_machine_has_a_new_boot_id_and_a_new_server() {
 
 #[tokio::test(start_paused = true)]
 async fn a_machine_that_does_not_reboot_fails_the_fault_and_keeps_its_server() {
-    let faults = plan(vec![fault(1, Kind::Reboot, Target::Follower)]);
+    let faults = plan(vec![fault(1, FaultKind::Reboot, Target::Follower)]);
     let trial = trial(&faults, &[Flaw::NoReset], None).await;
     assert_eq!(
         trial.script(),
@@ -475,7 +476,7 @@ async fn a_machine_that_does_not_reboot_fails_the_fault_and_keeps_its_server() {
 
 #[tokio::test(start_paused = true)]
 async fn a_lag_without_effect_reports_what_it_waited_for() {
-    let plan = plan(vec![fault(1, Kind::Lag, Target::Follower)]);
+    let plan = plan(vec![fault(1, FaultKind::Lag, Target::Follower)]);
     let trial = trial(&plan, &[Flaw::NeverCompacts], None).await;
     let error = &trial.summary.failed[0].1;
     assert!(
@@ -487,7 +488,7 @@ async fn a_lag_without_effect_reports_what_it_waited_for() {
 
 #[tokio::test(start_paused = true)]
 async fn a_power_loss_discards_unsynced_data() {
-    let plan = plan(vec![fault(1, Kind::PowerLoss, Target::All)]);
+    let plan = plan(vec![fault(1, FaultKind::PowerLoss, Target::All)]);
     let trial = trial(&plan, &[], None).await;
     let done = trial.cluster.done();
     let (killed, started) = done.split_once("[journal: 1 heal]").unwrap();
@@ -504,7 +505,7 @@ async fn a_power_loss_discards_unsynced_data() {
 
 #[tokio::test(start_paused = true)]
 async fn servers_that_lost_everything_are_restored_before_they_start() {
-    let plan = plan(vec![fault(1, Kind::LoseEverything, Target::All)]);
+    let plan = plan(vec![fault(1, FaultKind::LoseEverything, Target::All)]);
     let trial = trial(&plan, &[], None).await;
     let done = trial.cluster.done();
     let (killed, restored) = done.split_once("[journal: 1 heal]").unwrap();
@@ -530,9 +531,9 @@ async fn servers_that_lost_everything_are_restored_before_they_start() {
 #[tokio::test(start_paused = true)]
 async fn each_disk_fault_is_verified_with_a_test_file_and_healed() {
     for (kind, expected_text) in [
-        (Kind::DiskFull, "no file can be created: "),
-        (Kind::DiskError, "no file can be synced: "),
-        (Kind::DiskSlow, "a file was synced after 100 ms"),
+        (FaultKind::DiskFull, "no file can be created: "),
+        (FaultKind::DiskError, "no file can be synced: "),
+        (FaultKind::DiskSlow, "a file was synced after 100 ms"),
     ] {
         let plan = plan(vec![fault(1, kind, Target::Leader)]);
         let outcome = trial(&plan, &[], None).await;
@@ -543,7 +544,7 @@ async fn each_disk_fault_is_verified_with_a_test_file_and_healed() {
             r#"{"n1":"requests affected: 7; process 101 responds"}"#
         );
         let leader_hit = outcome.script.records[1].hit_leader;
-        assert_eq!(leader_hit, kind != Kind::DiskSlow, "{kind}");
+        assert_eq!(leader_hit, kind != FaultKind::DiskSlow, "{kind}");
 
         let ineffective = trial(&plan, &[Flaw::GoodDisks], None).await;
         assert_eq!(ineffective.summary.effective, 0, "{kind}");
@@ -553,7 +554,7 @@ async fn each_disk_fault_is_verified_with_a_test_file_and_healed() {
 }
 
 fn archive(variant: ArchiveVariant) -> ScheduledFault {
-    fault(1, Kind::Archive, Target::All)
+    fault(1, FaultKind::Archive, Target::All)
         .with(|fault| fault.variant = Some(Variant::Archive(variant)))
 }
 
@@ -611,7 +612,7 @@ async fn data_lost_during_an_archive_fault_is_restored() {
 
 #[tokio::test(start_paused = true)]
 async fn a_server_that_exits_on_a_disk_fault_is_restarted() {
-    let plan = plan(vec![fault(1, Kind::DiskError, Target::Follower)]);
+    let plan = plan(vec![fault(1, FaultKind::DiskError, Target::Follower)]);
     let trial = trial(&plan, &[Flaw::ExitsOnDiskError], None).await;
     assert!(trial.summary.unexpected_exits.is_empty());
     let proof = trial.proof(Step::Healed);
@@ -624,7 +625,7 @@ async fn a_server_that_exits_on_a_disk_fault_is_restarted() {
 
 #[tokio::test(start_paused = true)]
 async fn a_corrupted_server_either_serves_or_is_repaired_and_restarted() {
-    let plan = plan(vec![fault(1, Kind::Corrupt, Target::Leader)]);
+    let plan = plan(vec![fault(1, FaultKind::Corrupt, Target::Leader)]);
     let serves = trial(&plan, &[], None).await;
     let proof = serves.proof(Step::Effective);
     assert!(
@@ -642,7 +643,7 @@ async fn a_corrupted_server_either_serves_or_is_repaired_and_restarted() {
 
 #[tokio::test(start_paused = true)]
 async fn corruption_that_fails_on_one_node_is_undone_on_the_others() {
-    let plan = plan(vec![fault(1, Kind::Corrupt, Target::All)]);
+    let plan = plan(vec![fault(1, FaultKind::Corrupt, Target::All)]);
     let half = trial(&plan, &[Flaw::EmptyDisk], None).await;
     let done = half.cluster.done();
     assert!(done.contains("corrupt n2\nrepair n1\nstart n1"), "{done}");
@@ -660,7 +661,7 @@ async fn corruption_that_fails_on_one_node_is_undone_on_the_others() {
 
 #[tokio::test(start_paused = true)]
 async fn a_slow_server_is_awaited_twice_and_retries_keep_the_count_of_affected_requests() {
-    let plan = plan(vec![fault(1, Kind::DiskError, Target::Leader)]);
+    let plan = plan(vec![fault(1, FaultKind::DiskError, Target::Leader)]);
     for (seconds, failed_tries) in [(190, 0), (250, 1)] {
         let trial = trial(&plan, &[Flaw::UnresponsiveFor(seconds)], None).await;
         assert_eq!(
@@ -677,7 +678,7 @@ async fn a_slow_server_is_awaited_twice_and_retries_keep_the_count_of_affected_r
 async fn faults_hit_the_nodes_that_are_named() {
     for node in (1..=5).map(NodeId::numbered) {
         let target = Target::Node(node.clone());
-        let power = plan(vec![fault(1, Kind::PowerLoss, target.clone())]);
+        let power = plan(vec![fault(1, FaultKind::PowerLoss, target.clone())]);
         let done = trial(&power, &[], None).await.cluster.done();
         for act in ["Kill", "lose power"] {
             assert_eq!(done.matches(act).count(), 1, "{done}");

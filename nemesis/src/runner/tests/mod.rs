@@ -16,7 +16,7 @@ use crate::faults::members::Change;
 use crate::faults::slow_link::Quality;
 use crate::planning::plan::Variant;
 use crate::planning::schedule::Schedule;
-use crate::{FaultJournal, Kind, Stream, Target};
+use crate::{FaultJournal, FaultKind, Stream, Target};
 use checker::history::faults::Step;
 use serde_json::Value;
 
@@ -94,7 +94,7 @@ impl Trial {
     }
 }
 
-fn fault(number: u32, kind: Kind, target: Target) -> ScheduledFault {
+fn fault(number: u32, kind: FaultKind, target: Target) -> ScheduledFault {
     ScheduledFault::new(kind, target, 1000).with(|fault| {
         fault.number = number;
         fault.start_ms = 100;
@@ -103,7 +103,8 @@ fn fault(number: u32, kind: Kind, target: Target) -> ScheduledFault {
 }
 
 fn partition(shape: Shape, target: Target) -> ScheduledFault {
-    fault(1, Kind::Partition, target).with(|fault| fault.variant = Some(Variant::Partition(shape)))
+    fault(1, FaultKind::Partition, target)
+        .with(|fault| fault.variant = Some(Variant::Partition(shape)))
 }
 
 fn plan(faults: Vec<ScheduledFault>) -> FaultPlan {
@@ -162,5 +163,6 @@ async fn trial_with_observer(
 }
 
 fn members(change: Change, target: Target) -> ScheduledFault {
-    fault(1, Kind::Members, target).with(|fault| fault.variant = Some(Variant::Members(change)))
+    fault(1, FaultKind::Members, target)
+        .with(|fault| fault.variant = Some(Variant::Members(change)))
 }

@@ -131,11 +131,11 @@ async fn generated_overlaps_can_be_executed_and_replayed() {
     for seed in 0..4 {
         let mut kinds = crate::DEFAULT_KINDS.to_vec();
         kinds.extend([
-            Kind::Hold,
-            Kind::SlowLink,
-            Kind::DiskHang,
-            Kind::Corrupt,
-            Kind::Clock,
+            FaultKind::Hold,
+            FaultKind::SlowLink,
+            FaultKind::DiskHang,
+            FaultKind::Corrupt,
+            FaultKind::Clock,
         ]);
         let sequential = Schedule::new(5, Duration::from_secs(50), &kinds)
             .generate(seed)

@@ -5,7 +5,9 @@ use crate::fakes::{FakeCluster, Timing};
 use crate::points::subject;
 use crate::runner::execute_round;
 use crate::scenario::Scenario;
-use crate::{FaultJournal, FaultPlan, Kind, Observer, ScheduledFault, Stream, Supervisor, Target};
+use crate::{
+    FaultJournal, FaultKind, FaultPlan, Observer, ScheduledFault, Stream, Supervisor, Target,
+};
 use checker::history::faults::FaultRecord;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -16,12 +18,12 @@ use tokio::time::{Instant, sleep};
 /// The rounds are like those of the harness.
 const ROUND_TIME: Duration = Duration::from_secs(20);
 const SNAPSHOT_INTERVALS_MS: [u64; 5] = [300, 800, 500, 1_200, 200];
-const OTHER_FAULTS: [Kind; 5] = [
-    Kind::Kill,
-    Kind::Pause,
-    Kind::Partition,
-    Kind::Members,
-    Kind::Wipe,
+const OTHER_FAULTS: [FaultKind; 5] = [
+    FaultKind::Kill,
+    FaultKind::Pause,
+    FaultKind::Partition,
+    FaultKind::Members,
+    FaultKind::Wipe,
 ];
 const VERIFICATION_TIME: Duration = Duration::from_millis(300);
 
@@ -119,7 +121,7 @@ impl Search {
         let mut plan = FaultPlan::quiet(stream.below(1 << 32), nodes, time);
         for kind in OTHER_FAULTS
             .into_iter()
-            .filter(|kind| nodes > 1 || *kind == Kind::Kill)
+            .filter(|kind| nodes > 1 || *kind == FaultKind::Kill)
         {
             if stream.coin() || wanted.kinds.contains(&kind) {
                 plan.faults.push(other_fault(kind, nodes));
@@ -153,7 +155,7 @@ impl Search {
     }
 }
 
-fn other_fault(kind: Kind, nodes: usize) -> ScheduledFault {
+fn other_fault(kind: FaultKind, nodes: usize) -> ScheduledFault {
     let target = if nodes > 1 {
         Target::Follower
     } else {
@@ -161,8 +163,8 @@ fn other_fault(kind: Kind, nodes: usize) -> ScheduledFault {
     };
     let mut fault = ScheduledFault::new(kind, target, 1_500);
     fault.variant = match kind {
-        Kind::Partition => Some(crate::cluster::links::Shape::One.into()),
-        Kind::Members => Some(crate::faults::members::Change::RemoveAdd.into()),
+        FaultKind::Partition => Some(crate::cluster::links::Shape::One.into()),
+        FaultKind::Members => Some(crate::faults::members::Change::RemoveAdd.into()),
         _ => None,
     };
     fault

@@ -4,7 +4,7 @@ use super::*;
 
 #[tokio::test(start_paused = true)]
 async fn faults_that_are_long_overdue_are_skipped() {
-    let faults = (1..=30).map(|number| fault(number, Kind::Pause, Target::Leader));
+    let faults = (1..=30).map(|number| fault(number, FaultKind::Pause, Target::Leader));
     let trial = trial(&plan(faults.collect()), &[], None).await;
     // Each fault takes 1.5 s and the plan lasts 10 s, so none begins after 20 s.
     let summary = &trial.summary;
@@ -27,7 +27,7 @@ async fn a_server_that_is_out_when_the_run_is_stopped_is_added_again() {
 async fn a_fault_without_effect_is_undone_and_recorded_and_the_run_continues() {
     let faults = vec![
         partition(Shape::Halves, Target::Minority),
-        fault(2, Kind::Pause, Target::Leader),
+        fault(2, FaultKind::Pause, Target::Leader),
     ];
     let trial = trial(&plan(faults), &[Flaw::LeakyCuts], None).await;
     assert_eq!(
@@ -45,7 +45,7 @@ async fn a_fault_without_effect_is_undone_and_recorded_and_the_run_continues() {
 
 #[tokio::test(start_paused = true)]
 async fn a_failed_healing_is_retried_at_the_end_and_reported() {
-    let faults = plan(vec![fault(1, Kind::Kill, Target::Follower)]);
+    let faults = plan(vec![fault(1, FaultKind::Kill, Target::Follower)]);
     let unhealed = trial(&faults, &[Flaw::NoStarts], None).await;
     assert_eq!(
         unhealed.script.lines.last().unwrap(),
@@ -70,7 +70,7 @@ async fn a_failed_healing_is_retried_at_the_end_and_reported() {
 
 #[tokio::test(start_paused = true)]
 async fn without_a_leader_a_fault_on_the_leader_fails_by_name_after_a_bounded_wait() {
-    let plan = plan(vec![fault(1, Kind::Kill, Target::Leader)]);
+    let plan = plan(vec![fault(1, FaultKind::Kill, Target::Leader)]);
     let trial = trial(&plan, &[Flaw::NoLeader], None).await;
     assert_eq!(
         trial.script(),
@@ -83,8 +83,8 @@ async fn without_a_leader_a_fault_on_the_leader_fails_by_name_after_a_bounded_wa
 #[tokio::test(start_paused = true)]
 async fn a_stop_during_a_fault_heals_it_at_once_and_begins_no_other() {
     let faults = vec![
-        fault(1, Kind::Pause, Target::Leader),
-        fault(2, Kind::Kill, Target::Leader),
+        fault(1, FaultKind::Pause, Target::Leader),
+        fault(2, FaultKind::Kill, Target::Leader),
     ];
     let trial = trial(&plan(faults), &[], Some(Duration::from_millis(400))).await;
     assert_eq!(
@@ -102,7 +102,7 @@ async fn a_stop_during_a_fault_heals_it_at_once_and_begins_no_other() {
 
 #[tokio::test(start_paused = true)]
 async fn a_stop_in_the_middle_of_an_injection_undoes_it() {
-    let plan = plan(vec![fault(1, Kind::Lag, Target::Follower)]);
+    let plan = plan(vec![fault(1, FaultKind::Lag, Target::Follower)]);
     let after = Some(Duration::from_millis(600));
     let trial = trial(&plan, &[Flaw::NeverCompacts], after).await;
     assert_eq!(
@@ -120,7 +120,7 @@ async fn an_unexpected_exit_is_recorded_and_the_server_restarted() {
     let journal = FaultJournal::create(dir.path()).unwrap();
     let (_sender, stop) = watch::channel(false);
     let mut script = Script::default();
-    let plan = plan(vec![fault(1, Kind::Pause, Target::Leader)]);
+    let plan = plan(vec![fault(1, FaultKind::Pause, Target::Leader)]);
     let crash = async {
         tokio::time::sleep(Duration::from_millis(300)).await;
         cluster.crash("n4");
@@ -148,7 +148,7 @@ async fn a_lost_host_is_distinguished_from_an_unexpected_exit() {
     let journal = FaultJournal::create(dir.path()).unwrap();
     let (_sender, stop) = watch::channel(false);
     let mut script = Script::default();
-    let plan = plan(vec![fault(1, Kind::Pause, Target::Leader)]);
+    let plan = plan(vec![fault(1, FaultKind::Pause, Target::Leader)]);
     let crash = async {
         tokio::time::sleep(Duration::from_millis(300)).await;
         cluster.crash("n4");
@@ -173,7 +173,7 @@ async fn a_failed_healing_is_retried_before_the_next_fault() {
     let mut script = Script::default();
     let first = partition(Shape::One, Target::from("n1".to_owned()));
     let end = Duration::from_millis(first.start_ms + first.duration_ms + 200);
-    let mut second = fault(2, Kind::Pause, Target::Follower);
+    let mut second = fault(2, FaultKind::Pause, Target::Follower);
     second.start_ms = first.start_ms + first.duration_ms + 2_000;
     let plan = plan(vec![first, second]);
     let healing = async {
@@ -206,7 +206,7 @@ async fn no_fault_is_injected_if_the_journal_cannot_be_written() {
     let journal = FaultJournal::create(full.path()).unwrap();
     let (_sender, stop) = watch::channel(false);
     let mut script = Script::default();
-    let plan = plan(vec![fault(1, Kind::Kill, Target::Leader)]);
+    let plan = plan(vec![fault(1, FaultKind::Kill, Target::Leader)]);
     let summary = run(&plan, &ctx, &journal, stop, &mut script).await;
     let error = summary.aborted.unwrap();
     assert!(
@@ -241,20 +241,20 @@ async fn the_default_plan_completes_and_every_fault_proves_its_effect() {
 async fn healing_twice_does_nothing_the_second_time() {
     let dir = tempfile::tempdir().unwrap();
     for kind in [
-        Kind::Kill,
-        Kind::Pause,
-        Kind::Partition,
-        Kind::Lag,
-        Kind::PowerLoss,
-        Kind::Transfer,
-        Kind::Members,
-        Kind::Reboot,
-        Kind::DiskFull,
-        Kind::DiskError,
-        Kind::DiskSlow,
-        Kind::Corrupt,
-        Kind::LoseEverything,
-        Kind::Archive,
+        FaultKind::Kill,
+        FaultKind::Pause,
+        FaultKind::Partition,
+        FaultKind::Lag,
+        FaultKind::PowerLoss,
+        FaultKind::Transfer,
+        FaultKind::Members,
+        FaultKind::Reboot,
+        FaultKind::DiskFull,
+        FaultKind::DiskError,
+        FaultKind::DiskSlow,
+        FaultKind::Corrupt,
+        FaultKind::LoseEverything,
+        FaultKind::Archive,
     ] {
         let cluster = FakeCluster::new(5);
         let ctx = cluster.context(dir.path());
@@ -275,7 +275,7 @@ async fn healing_twice_does_nothing_the_second_time() {
 
 #[tokio::test(start_paused = true)]
 async fn servers_that_a_fault_restarts_use_its_settings() {
-    let kill = fault(1, Kind::Kill, Target::One)
+    let kill = fault(1, FaultKind::Kill, Target::One)
         .with(|fault| fault.settings = [("sync".to_owned(), "never".to_owned())].into());
     let trial = trial(&plan(vec![kill]), &[], None).await;
     let done = trial.cluster.done();
@@ -287,7 +287,8 @@ async fn servers_that_a_fault_restarts_use_its_settings() {
 #[tokio::test(start_paused = true)]
 async fn a_pause_that_begins_when_the_store_is_steady_has_its_limit() {
     let paced = |number| {
-        fault(number, Kind::Pause, Target::One).with(|fault| fault.steady_within_ms = Some(3_000))
+        fault(number, FaultKind::Pause, Target::One)
+            .with(|fault| fault.steady_within_ms = Some(3_000))
     };
     let faults = plan(vec![paced(1), paced(2)]);
     // Measures the time from one healing to the next fault, in milliseconds.

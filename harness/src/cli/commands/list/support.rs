@@ -1,25 +1,25 @@
 //! Determines which faults each shipped store supports, by the same rules as a run.
 
-use nemesis::{Capabilities, Kind};
+use nemesis::{Capabilities, FaultKind};
 use std::sync::Arc;
 use systems::System;
 use systems::described::{Described, shipped};
 use systems::registry::Options;
 
 /// The faults that depend on a store's description. The others depend only on the environment.
-const FAULTS: [Kind; 8] = [
-    Kind::Lag,
-    Kind::Transfer,
-    Kind::Members,
-    Kind::Wipe,
-    Kind::Join,
-    Kind::LoseEverything,
-    Kind::Maintenance,
-    Kind::ClientClock,
+const FAULTS: [FaultKind; 8] = [
+    FaultKind::Lag,
+    FaultKind::Transfer,
+    FaultKind::Members,
+    FaultKind::Wipe,
+    FaultKind::Join,
+    FaultKind::LoseEverything,
+    FaultKind::Maintenance,
+    FaultKind::ClientClock,
 ];
 
 /// Returns each store with those of [`FAULTS`] that it supports on three nodes in `netns`. Nothing has to be installed.
-pub(super) fn by_system() -> Vec<(&'static str, Vec<Kind>)> {
+pub(super) fn by_system() -> Vec<(&'static str, Vec<FaultKind>)> {
     let netns = Capabilities {
         name: "netns".into(),
         nodes: 3,
@@ -53,7 +53,7 @@ pub(super) fn by_system() -> Vec<(&'static str, Vec<Kind>)> {
 /// Renders [`by_system`] as a Markdown table with aligned columns.
 pub(super) fn table() -> String {
     let mut table = tabled::builder::Builder::default();
-    table.push_record(std::iter::once("system").chain(FAULTS.map(Kind::name)));
+    table.push_record(std::iter::once("system").chain(FAULTS.map(FaultKind::name)));
     for (name, supported) in by_system() {
         let marks = FAULTS.map(|kind| if supported.contains(&kind) { "yes" } else { "" });
         table.push_record(std::iter::once(name).chain(marks));

@@ -178,7 +178,7 @@ fn results_of_three_power_losses() -> Results {
         fault,
         step,
         time: seconds * 1_000_000_000,
-        kind: nemesis::Kind::PowerLoss,
+        kind: nemesis::FaultKind::PowerLoss,
         traits: None,
         variant: String::new(),
         targets: vec!["n1".into()],

@@ -11,7 +11,7 @@ use crate::investigate::shrink::search::invalid_checks;
 use checker::Phase;
 use checker::history::faults::Step;
 use checker::history::jsonl::single;
-use nemesis::Kind;
+use nemesis::FaultKind;
 use serde_json::{Value, json};
 
 const CANNOT_START: &str = "the script can't start this store";
@@ -108,7 +108,7 @@ fn recorded(case: &Case) -> Result<Value, String> {
     if let Some(other) = case
         .faults
         .iter()
-        .find(|fault| !matches!(fault.kind, Kind::Kill | Kind::Pause) && !fault.is_exit())
+        .find(|fault| !matches!(fault.kind, FaultKind::Kill | FaultKind::Pause) && !fault.is_exit())
     {
         return Err(format!(
             "the script does not support the fault `{}`",

@@ -5,12 +5,17 @@ use crate::explore::FINDING_SCENARIO;
 use crate::investigate::shrink::search::invalid_checks;
 use crate::run::checks::recovery::STATUS_CHECK;
 use crate::spec::{self, TestSpec};
-use nemesis::Kind;
+use nemesis::FaultKind;
 use nemesis::scenario::Scenario;
 use serde_json::{Value, json};
 
-const NETWORK_FAULTS: [Kind; 3] = [Kind::Partition, Kind::Hold, Kind::SlowLink];
-const PROCESS_FAULTS: [Kind; 4] = [Kind::Kill, Kind::PowerLoss, Kind::Pause, Kind::Transfer];
+const NETWORK_FAULTS: [FaultKind; 3] = [FaultKind::Partition, FaultKind::Hold, FaultKind::SlowLink];
+const PROCESS_FAULTS: [FaultKind; 4] = [
+    FaultKind::Kill,
+    FaultKind::PowerLoss,
+    FaultKind::Pause,
+    FaultKind::Transfer,
+];
 const READ_CHECK: &str = "linearizable";
 
 pub(super) fn plan(case: &Case, spec: &TestSpec, description: &Value) -> Result<Value, String> {

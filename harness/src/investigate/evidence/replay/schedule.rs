@@ -4,7 +4,7 @@ use super::super::Case;
 use crate::explore::{FINDING_SPEC, TIMED_SPEC};
 use crate::investigate::shrink::search::invalid_checks;
 use crate::spec::TestSpec;
-use nemesis::{Kind, ScheduledFault, Target};
+use nemesis::{FaultKind, ScheduledFault, Target};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ pub(super) fn spec(case: &Case) -> Result<Option<TestSpec>, String> {
         return Ok(Some(spec));
     }
     let needs_tracer =
-        |fault: &ScheduledFault| fault.kind == Kind::PowerLoss || fault.is_at_point();
+        |fault: &ScheduledFault| fault.kind == FaultKind::PowerLoss || fault.is_at_point();
     Ok(spec.schedule.iter().any(needs_tracer).then_some(spec))
 }
 
@@ -85,9 +85,9 @@ pub(super) fn load(
 fn why_unsupported(fault: &ScheduledFault) -> Option<String> {
     let (kind, at_point) = (fault.kind, fault.is_at_point());
     let is_supported = match kind {
-        Kind::Kill | Kind::PowerLoss => true,
-        Kind::Pause | Kind::Transfer => !at_point,
-        Kind::DiskError | Kind::DiskFull | Kind::DiskSlow => at_point,
+        FaultKind::Kill | FaultKind::PowerLoss => true,
+        FaultKind::Pause | FaultKind::Transfer => !at_point,
+        FaultKind::DiskError | FaultKind::DiskFull | FaultKind::DiskSlow => at_point,
         _ => false,
     };
     if !is_supported {

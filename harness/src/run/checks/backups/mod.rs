@@ -19,7 +19,7 @@ use crate::progress::Progress;
 use crate::run::load::interpreter::Clock;
 use crate::run::prepare::PreparedRun;
 use crate::spec::TestSpec;
-use nemesis::Kind;
+use nemesis::FaultKind;
 use results::RunDir;
 use results::lines::{Lines, read_lines};
 use serde::{Deserialize, Serialize};
@@ -79,11 +79,11 @@ struct Verified {
 /// Returns the system's backup interface if the run needs backups: a fault restores them, or their interval is set.
 pub(crate) fn wanted<'a>(
     spec: &TestSpec,
-    kinds: &[Kind],
+    kinds: &[FaultKind],
     system: &'a dyn System,
 ) -> Option<&'a dyn Backups> {
     let is_wanted =
-        kinds.contains(&Kind::LoseEverything) || spec.settings.contains_key(INTERVAL_SETTING);
+        kinds.contains(&FaultKind::LoseEverything) || spec.settings.contains_key(INTERVAL_SETTING);
     system.backups().filter(|_| is_wanted)
 }
 

@@ -12,7 +12,7 @@ use checker::fault_windows::FaultWindow;
 use checker::history::Phase;
 use checker::{History, UnknownReason, Validity, Verdict};
 use itertools::Itertools;
-use nemesis::Kind;
+use nemesis::FaultKind;
 use std::collections::{BTreeMap, HashSet};
 
 const MANUAL: &str = "docs/faults.md";
@@ -126,9 +126,9 @@ impl Link {
     }
 }
 
-fn acts_on_disk(kind: Kind) -> bool {
+fn acts_on_disk(kind: FaultKind) -> bool {
     Consequences::new(kind).disk != DiskEffect::None
-        || matches!(kind, Kind::PowerLoss | Kind::DiskSlow)
+        || matches!(kind, FaultKind::PowerLoss | FaultKind::DiskSlow)
 }
 
 /// Makes each invalid verdict unknown all of whose symptoms follow a cause. Returns the reason why the run is undecided, if a

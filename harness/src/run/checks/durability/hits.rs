@@ -11,7 +11,7 @@ use crate::run::checks::recovery::{SECOND, seconds};
 use checker::history::faults::{FaultRecord, Step};
 use checker::history::observed::Sample;
 use itertools::Itertools;
-use nemesis::{Kind, RESTARTED, TaskOutcome};
+use nemesis::{FaultKind, RESTARTED, TaskOutcome};
 use std::collections::BTreeSet;
 use std::ops::Range;
 use systems::durability::{HitServers, LossCause, PermittedLoss};
@@ -69,15 +69,17 @@ struct Hit<'a> {
 }
 
 impl Effect {
-    fn from_fault(kind: Kind, ends_servers: bool) -> Self {
+    fn from_fault(kind: FaultKind, ends_servers: bool) -> Self {
         match kind {
-            Kind::PowerLoss | Kind::Reboot => Self::PowerLoss,
-            Kind::LoseEverything => Self::LostDisk,
+            FaultKind::PowerLoss | FaultKind::Reboot => Self::PowerLoss,
+            FaultKind::LoseEverything => Self::LostDisk,
             _ if Consequences::new(kind).disk == DiskEffect::Errors => Self::DiskError,
             _ if ends_servers => Self::Kill,
-            Kind::Pause | Kind::Partition | Kind::Lag | Kind::Hold | Kind::Takeover => {
-                Self::OutOfService
-            }
+            FaultKind::Pause
+            | FaultKind::Partition
+            | FaultKind::Lag
+            | FaultKind::Hold
+            | FaultKind::Takeover => Self::OutOfService,
             _ => Self::None,
         }
     }
@@ -100,7 +102,7 @@ impl Effect {
 }
 
 /// Returns the cause of losses that a kind of fault amounts to on its own targets.
-pub(super) fn cause_of(kind: Kind, ends_servers: bool) -> Option<LossCause> {
+pub(super) fn cause_of(kind: FaultKind, ends_servers: bool) -> Option<LossCause> {
     Effect::from_fault(kind, ends_servers).cause()
 }
 
@@ -150,15 +152,18 @@ impl ServerRecords {
         let death = effective.filter(|_| {
             matches!(
                 kind,
-                Kind::Kill | Kind::Stop | Kind::PowerLoss | Kind::LoseEverything
+                FaultKind::Kill
+                    | FaultKind::Stop
+                    | FaultKind::PowerLoss
+                    | FaultKind::LoseEverything
             )
         });
         let targets = records.iter().flat_map(|record| &record.targets);
         let nodes = Vec::from_iter(targets.map(String::as_str).unique());
         // A partition that lists most servers does not say which of them are cut off.
-        let effect = if kind == Kind::Partition && self.is_majority(nodes.len()) {
+        let effect = if kind == FaultKind::Partition && self.is_majority(nodes.len()) {
             Effect::None
-        } else if kind == Kind::RequestError {
+        } else if kind == FaultKind::RequestError {
             // The server may exit, but its disk loses nothing. Earlier releases did not record whether it did.
             let restarted = step(Step::Healed).and_then(|healed| healed.proof.get(RESTARTED));
             if restarted == Some(&false.into()) {
@@ -170,7 +175,7 @@ impl ServerRecords {
             Effect::from_fault(kind, intent.traits().ends_servers)
         };
         let (number, time) = (intent.fault, intent.time);
-        let may_fail_over = kind == Kind::Transfer
+        let may_fail_over = kind == FaultKind::Transfer
             || effective.is_some_and(|record| record.hit_leader || record.hit_majority);
         let is_failover = match step(Step::Healed)
             .and_then(|healed| TaskOutcome::from_proof(&healed.proof))

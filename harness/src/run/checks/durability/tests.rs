@@ -33,7 +33,7 @@ fn add_fault(records: &mut ServerRecords, fault: &str, time: u64) {
         .faults
         .extend(steps.map(|(offset, step)| FaultRecord {
             step,
-            kind: nemesis::Kind::from_name(kind).unwrap(),
+            kind: nemesis::FaultKind::from_name(kind).unwrap(),
             variant: variant.into(),
             targets: nodes.clone(),
             leader: Some("n1".into()),

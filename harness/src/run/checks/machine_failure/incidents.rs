@@ -5,7 +5,7 @@ use crate::run::checks::recovery::{SECOND, seconds};
 use crate::run::checks::suspect::Evidence;
 use checker::fault_windows::FaultWindow;
 use checker::{History, Phase};
-use nemesis::Kind;
+use nemesis::FaultKind;
 use results::observe::Probe;
 use results::{MachineFailure, MachineFailureKind};
 use std::ops::RangeInclusive;
@@ -83,7 +83,11 @@ pub(super) fn observed(conditions: &Conditions, evidence: &Evidence) -> Vec<Inci
     }
 
     let faults = FaultWindow::from_records(evidence.records);
-    for exit in evidence.records.iter().filter(|r| r.kind == Kind::HostLost) {
+    for exit in evidence
+        .records
+        .iter()
+        .filter(|r| r.kind == FaultKind::HostLost)
+    {
         let is_injected = faults.iter().any(|fault| {
             let is_target = exit.targets.iter().any(|node| fault.hits(node));
             fault.ends_servers && is_target && fault.covers(exit.time)
@@ -129,7 +133,7 @@ pub(super) fn of_servers(evidence: &Evidence, history: &History) -> Vec<Incident
     // A disk may be shared, and a server may pass on the error of another.
     let faults = FaultWindow::from_records(evidence.records).into_iter();
     let injected_from = faults
-        .filter(|fault| matches!(fault.kind, Kind::DiskFull | Kind::Archive))
+        .filter(|fault| matches!(fault.kind, FaultKind::DiskFull | FaultKind::Archive))
         .map(|fault| fault.from)
         .min();
     let mut incidents: Vec<Incident> = Vec::new();

@@ -310,7 +310,7 @@ mod tests {
         let injected = FaultRecord {
             fault: 1,
             step: Step::Intend,
-            kind: nemesis::Kind::DiskFull,
+            kind: nemesis::FaultKind::DiskFull,
             ..exit("n2", 10, "")
         };
         assert_eq!(

@@ -2,7 +2,7 @@
 
 use crate::run::checks::consequences::{Consequences, DiskEffect, FailedHeal};
 use checker::history::faults::{FaultRecord, Step};
-use nemesis::Kind;
+use nemesis::FaultKind;
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Default)]
@@ -27,7 +27,7 @@ pub struct FaultState {
 }
 
 struct InForce {
-    kind: Kind,
+    kind: FaultKind,
     consequences: Consequences,
     targets: Vec<String>,
     /// Whether it deletes or rolls back the servers' data.
@@ -74,7 +74,7 @@ impl FaultState {
             targets,
             resets_data: traits.removes_data
                 || traits.rolls_back
-                || self.lag_may_wipe && kind == Kind::Lag,
+                || self.lag_may_wipe && kind == FaultKind::Lag,
             from: record.time,
             is_effective: false,
             heal_began: None,
@@ -119,7 +119,7 @@ impl FaultState {
     /// Returns the node whose removal from the cluster is committed and is not being undone yet, with the fault's number.
     pub fn removed_member(&self) -> Option<(u32, &str)> {
         let is_out = |fault: &InForce| {
-            fault.kind == Kind::Members && fault.is_effective && fault.heal_began.is_none()
+            fault.kind == FaultKind::Members && fault.is_effective && fault.heal_began.is_none()
         };
         let (number, fault) = self.in_force.iter().find(|(_, fault)| is_out(fault))?;
         Some((*number, fault.targets.first()?))

@@ -8,7 +8,7 @@ use super::seconds;
 use crate::run::checks::consequences::{Consequences, DiskEffect};
 use checker::history::faults::{FaultRecord, Step};
 use itertools::Itertools;
-use nemesis::Kind;
+use nemesis::FaultKind;
 use results::RunDir;
 use results::observe::Sample;
 
@@ -104,7 +104,10 @@ impl<'a> Timeout<'a> {
                 "needed-restart",
                 format!("needed a second start, since it did not respond for {waited}"),
             ))
-        } else if matches!(failure.kind, Kind::Members | Kind::Wipe | Kind::Join) {
+        } else if matches!(
+            failure.kind,
+            FaultKind::Members | FaultKind::Wipe | FaultKind::Join
+        ) {
             let error = failure.error.as_deref().unwrap_or_default();
             let description = format!(
                 "had not joined after {waited} without other faults, and only did at a second attempt ({error})"

@@ -190,7 +190,7 @@ mod tests {
             succeeded: "done".into(),
         }];
         let faults = [FaultWindow {
-            kind: nemesis::Kind::Kill,
+            kind: nemesis::FaultKind::Kill,
             targets: Vec::new(),
             from: 0,
             to: Some(healed_s * SECOND),
@@ -235,7 +235,7 @@ mod tests {
             ("disk-error", 11, false),
         ] {
             let faults = [FaultWindow {
-                kind: nemesis::Kind::from_name(kind).unwrap(),
+                kind: nemesis::FaultKind::from_name(kind).unwrap(),
                 targets: vec!["n2".into()],
                 from: 10 * SECOND,
                 to: Some(12 * SECOND),

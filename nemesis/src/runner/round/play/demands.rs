@@ -8,7 +8,7 @@ use crate::runner::injection::Injection;
 use crate::scenario::RequestKind;
 use crate::scenario::load::Goal;
 use crate::scenario::step::Load;
-use crate::{Breach, BreachKind, IdleRequest, Kind};
+use crate::{Breach, BreachKind, FaultKind, IdleRequest};
 use testbed::NodeId;
 use tokio::sync::oneshot::error::TryRecvError;
 
@@ -25,10 +25,9 @@ impl Play<'_, '_, '_> {
         let is_unchanged = self.is_unchanged && self.round.load.is_silent();
         self.set_load(Load::Pause).await?;
         // A server that has missed a removal would learn of the members when the removed one is added again.
-        let removals = Vec::from_iter(
-            self.active
-                .extract_if(.., |active| active.injection.fault.kind == Kind::Members),
-        );
+        let removals = Vec::from_iter(self.active.extract_if(.., |active| {
+            active.injection.fault.kind == FaultKind::Members
+        }));
         let removed = Vec::from_iter(
             removals
                 .iter()
@@ -120,7 +119,7 @@ impl Play<'_, '_, '_> {
         });
         let is_understood = |fault: &Injection| {
             stops_servers(fault.fault.kind)
-                || fault.fault.kind == Kind::Transfer
+                || fault.fault.kind == FaultKind::Transfer
                 || !fault.target.cuts.is_empty()
         };
         let needs_all =
@@ -150,7 +149,7 @@ impl Play<'_, '_, '_> {
         let promises = self.round.conditions.promises;
         let is_removed = |node: &NodeId| {
             self.active_on(node)
-                .any(|fault| fault.fault.kind == Kind::Members)
+                .any(|fault| fault.fault.kind == FaultKind::Members)
         };
         let members = Vec::from_iter(self.order.iter().filter(|node| !is_removed(node)));
         let running = Vec::from_iter(
@@ -160,8 +159,12 @@ impl Play<'_, '_, '_> {
                 .map(|node| (*node).clone()),
         );
         // A task or a wipe may have changed the members.
-        let are_members_known = (self.active.iter())
-            .all(|active| !matches!(active.injection.fault.kind, Kind::Maintenance | Kind::Wipe));
+        let are_members_known = (self.active.iter()).all(|active| {
+            !matches!(
+                active.injection.fault.kind,
+                FaultKind::Maintenance | FaultKind::Wipe
+            )
+        });
         if !promises.needs_majority
             || promises.is_partial
             || !are_members_known

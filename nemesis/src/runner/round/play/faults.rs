@@ -16,7 +16,7 @@ use crate::runner::injection::Injection;
 use crate::scenario::load::Goal;
 use crate::scenario::step::{self, ALL, FOLLOWERS, LEADER, Names};
 use crate::scenario::{RequestKind, Scenario};
-use crate::{FaultTarget, Kind, Result, ScheduledFault, Target};
+use crate::{FaultKind, FaultTarget, Result, ScheduledFault, Target};
 use itertools::Itertools;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -50,12 +50,12 @@ impl Play<'_, '_, '_> {
     pub(super) async fn fault(&mut self, step: &mut step::Fault) -> Played<Acted> {
         let round = self.round;
         if round.omitted.kinds.contains(&step.kind) {
-            if step.kind != Kind::PowerLoss {
+            if step.kind != FaultKind::PowerLoss {
                 return Ok(Acted::No);
             }
-            (step.kind, step.variant) = (Kind::Kill, None);
+            (step.kind, step.variant) = (FaultKind::Kill, None);
         }
-        if round.omitted.torn_writes && step.kind == Kind::PowerLoss {
+        if round.omitted.torn_writes && step.kind == FaultKind::PowerLoss {
             step.variant = None;
         }
         let mut planned = ScheduledFault::new(step.kind, Target::One, 0);
@@ -71,7 +71,7 @@ impl Play<'_, '_, '_> {
         nodes.retain(|node| !stops_servers(step.kind) || !self.is_down(node));
         if nodes.is_empty() || peers.as_ref() == Some(&nodes) {
             // On another cluster, the same names may stand for servers that it applies to.
-            let applies_elsewhere = step.kind == Kind::Transfer || !self.active.is_empty();
+            let applies_elsewhere = step.kind == FaultKind::Transfer || !self.active.is_empty();
             return Ok(if applies_elsewhere {
                 Acted::Yes
             } else {
@@ -89,7 +89,7 @@ impl Play<'_, '_, '_> {
         let target = target.map_err(|error| Halt::Abandoned(error.to_string()))?;
 
         planned.target = match step.kind {
-            Kind::Transfer => Target::Leader,
+            FaultKind::Transfer => Target::Leader,
             _ => self.relative_target(&nodes),
         };
         planned.details.peers = peers.map(|peers| self.relative_target(&peers));
@@ -103,9 +103,12 @@ impl Play<'_, '_, '_> {
     }
 
     /// Returns the variant of a membership change that the store supports.
-    fn default_variant(&self, kind: Kind) -> Option<crate::Variant> {
+    fn default_variant(&self, kind: FaultKind) -> Option<crate::Variant> {
         let admin = self.round.run.ctx.system.admin();
-        match admin.filter(|_| kind == Kind::Members)?.removed_member() {
+        match admin
+            .filter(|_| kind == FaultKind::Members)?
+            .removed_member()
+        {
             RemovedMember::LosesData => Some(Change::Replace.into()),
             _ => Some(Change::RemoveAdd.into()),
         }
@@ -132,7 +135,7 @@ impl Play<'_, '_, '_> {
         if !self.active.is_empty() {
             self.needs_scenario();
         }
-        self.needs_verification |= planned.kind != Kind::Transfer;
+        self.needs_verification |= planned.kind != FaultKind::Transfer;
         self.is_view_current = false;
         self.round.run.last_hit.lock().clone_from(&target.nodes);
         self.round.schedule(planned, false)
@@ -156,8 +159,8 @@ impl Play<'_, '_, '_> {
                 error.unwrap_or_default()
             )));
         };
-        self.setbacks.has_lost_power |= injection.fault.kind == Kind::PowerLoss;
-        if injection.fault.kind == Kind::Wipe {
+        self.setbacks.has_lost_power |= injection.fault.kind == FaultKind::PowerLoss;
+        if injection.fault.kind == FaultKind::Wipe {
             self.setbacks
                 .wiped
                 .extend_from_slice(&injection.target.nodes);
@@ -188,7 +191,7 @@ impl Play<'_, '_, '_> {
         self.needs_scenario();
         let injection = Injection {
             fault: self.begin(
-                ScheduledFault::new(Kind::Hold, Target::Follower, 0),
+                ScheduledFault::new(FaultKind::Hold, Target::Follower, 0),
                 &target,
             ),
             nemesis: Box::new(HoldRequests {
@@ -236,7 +239,10 @@ impl Play<'_, '_, '_> {
             Stalled::Predecessor
         };
         let injection = Injection {
-            fault: self.begin(ScheduledFault::new(Kind::Takeover, Target::One, 0), &target),
+            fault: self.begin(
+                ScheduledFault::new(FaultKind::Takeover, Target::One, 0),
+                &target,
+            ),
             nemesis: Box::new(Takeover::new(stalled, self.round.load.clone())),
             target,
             variant: None,
@@ -252,7 +258,7 @@ impl Play<'_, '_, '_> {
         let abandon = |error: crate::Error| Halt::Abandoned(error.to_string());
         self.needs_scenario();
         for Active { injection, .. } in &mut self.active {
-            if let (Kind::Members | Kind::Wipe, [node]) =
+            if let (FaultKind::Members | FaultKind::Wipe, [node]) =
                 (injection.fault.kind, &injection.target.nodes[..])
                 && nodes.contains(node)
             {
@@ -277,7 +283,7 @@ impl Play<'_, '_, '_> {
         if round.stream.lock().below(TURNS.into()) == 0 {
             // The long faults get about as much time as all others together.
             fault.duration_ms *= u64::from(TURNS);
-        } else if stops_servers(fault.kind) && fault.kind != Kind::Pause {
+        } else if stops_servers(fault.kind) && fault.kind != FaultKind::Pause {
             fault.duration_ms = 0;
         }
         Some(fault).filter(|fault| !round.omitted.kinds.contains(&fault.kind))
@@ -338,7 +344,7 @@ impl Play<'_, '_, '_> {
         let is_named = |active: &mut Active| match &active.label {
             Some(label) => names.has(label),
             // A task is not a fault of its target.
-            None if active.injection.fault.kind == Kind::Maintenance => names.has(ALL),
+            None if active.injection.fault.kind == FaultKind::Maintenance => names.has(ALL),
             None => active
                 .injection
                 .target
@@ -388,7 +394,7 @@ impl Play<'_, '_, '_> {
             return Ok(());
         }
         self.setbacks.has_restarted = true;
-        if injection.fault.kind == Kind::LoseEverything && needs_restore(run.ctx) {
+        if injection.fault.kind == FaultKind::LoseEverything && needs_restore(run.ctx) {
             // The healing starts the servers. Before it has restored their data, they would serve an empty store.
             return self.finish_healing(injection, None).await;
         }
@@ -457,7 +463,7 @@ impl Play<'_, '_, '_> {
         let waits_for_cluster = |active: &mut Active| {
             matches!(
                 active.injection.fault.kind,
-                Kind::Transfer | Kind::Members | Kind::Wipe | Kind::Maintenance
+                FaultKind::Transfer | FaultKind::Members | FaultKind::Wipe | FaultKind::Maintenance
             )
         };
         let last = Vec::from_iter(active.extract_if(.., waits_for_cluster));
@@ -473,7 +479,7 @@ impl Play<'_, '_, '_> {
         // The tasks come last, since they may need every member.
         for active in waiting
             .into_iter()
-            .sorted_by_key(|active| active.injection.fault.kind == Kind::Maintenance)
+            .sorted_by_key(|active| active.injection.fault.kind == FaultKind::Maintenance)
         {
             self.heal_one(active).await?;
         }
@@ -500,6 +506,6 @@ impl Play<'_, '_, '_> {
 fn kills(injection: &Injection) -> bool {
     matches!(
         injection.fault.kind,
-        Kind::Kill | Kind::Stop | Kind::PowerLoss | Kind::LoseEverything
+        FaultKind::Kill | FaultKind::Stop | FaultKind::PowerLoss | FaultKind::LoseEverything
     )
 }

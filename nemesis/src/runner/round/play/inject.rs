@@ -4,7 +4,7 @@ use super::super::chain::{Chain, Chained};
 use super::super::window::{Window, roles};
 use super::faults::Active;
 use super::{Acted, Halt, Play, Played};
-use crate::Kind;
+use crate::FaultKind;
 use crate::cluster::catch_up::highest_index;
 use crate::explore::pace::{ASSUMED_TIME, GRACE_TIME, SNAPSHOT_TIME};
 use crate::explore::{Action, Phase, Role, TURNS};
@@ -132,7 +132,7 @@ impl Play<'_, '_, '_> {
         let is_hit = !chained.hits.is_empty();
         self.setbacks.has_restarted |= is_hit;
         self.setbacks.has_lost_power |=
-            (chained.hits.iter()).any(|hit| hit.action.kind() == Kind::PowerLoss);
+            (chained.hits.iter()).any(|hit| hit.action.kind() == FaultKind::PowerLoss);
         // A server that is held may not respond.
         if is_catch_up && !(holds && is_hit) {
             self.count_snapshots(&nodes[0], step.phase, is_hit).await;
@@ -244,7 +244,7 @@ impl Play<'_, '_, '_> {
     ) -> Played<Acted> {
         let round = self.round;
         let is_skipped = !self.servers(&step.unless).await?.is_empty()
-            || round.omitted.kinds.contains(&Kind::PowerLoss)
+            || round.omitted.kinds.contains(&FaultKind::PowerLoss)
             || !round.run.unhealed.lock().is_empty()
             || !self.active.is_empty();
         if is_skipped {

@@ -8,7 +8,7 @@ use crate::explore::Phase;
 use crate::faults::stop::GracefulStop;
 use crate::runner::injection::Injection;
 use crate::scenario::step::{Inject, Names, NewSettings, Release, Stop, Values};
-use crate::{Kind, ScheduledFault, Target};
+use crate::{FaultKind, ScheduledFault, Target};
 use std::collections::BTreeMap;
 use testbed::NodeId;
 use tokio::sync::{oneshot, watch};
@@ -101,7 +101,7 @@ impl Play<'_, '_, '_> {
         let is_excused = !round.is_undamaged()
             || nodes.iter().any(|node| {
                 self.active_on(node)
-                    .any(|active| active.fault.kind != Kind::Maintenance)
+                    .any(|active| active.fault.kind != FaultKind::Maintenance)
             });
         let limit = round.conditions.promises.shutdown.filter(|_| !is_excused);
         round.run.unwatched.lock().extend(nodes.iter().cloned());
@@ -113,7 +113,10 @@ impl Play<'_, '_, '_> {
                 std::mem::take(&mut self.tasks_at_stop),
             )),
             ..Injection::new(
-                &self.begin(ScheduledFault::new(Kind::Stop, Target::One, 0), &target),
+                &self.begin(
+                    ScheduledFault::new(FaultKind::Stop, Target::One, 0),
+                    &target,
+                ),
                 target,
             )
         }

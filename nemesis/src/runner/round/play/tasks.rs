@@ -10,7 +10,7 @@ use crate::explore::target_state::TargetState;
 use crate::faults::task::{RunningTask, TRANSFER_TASK};
 use crate::runner::injection::Injection;
 use crate::scenario::step::{self, ALL, FOLLOWERS, Inject, LEADER, Names, Pair, Values};
-use crate::{FaultTarget, Kind, ScheduledFault, Target};
+use crate::{FaultKind, FaultTarget, ScheduledFault, Target};
 use itertools::Itertools;
 use std::sync::atomic::Ordering;
 use systems::{Call, Task, TaskEffect, TaskTarget};
@@ -174,12 +174,12 @@ impl Play<'_, '_, '_> {
             .any(|restart| restart.injection.target.nodes.contains(node));
         if self.is_down(node) || round.run.ctx.process(node).is_none() {
             TargetState::Down
-        } else if has(Kind::Members)
+        } else if has(FaultKind::Members)
             && round.conditions.promises.has_learners
             && self.view.status(node).is_some()
         {
             TargetState::Learner
-        } else if has(Kind::Members) || has(Kind::Wipe) {
+        } else if has(FaultKind::Members) || has(FaultKind::Wipe) {
             TargetState::Joining
         } else if held
             .as_ref()
@@ -188,7 +188,7 @@ impl Play<'_, '_, '_> {
             TargetState::Installing
         } else if is_restarting {
             TargetState::Recovering
-        } else if has(Kind::Partition) {
+        } else if has(FaultKind::Partition) {
             TargetState::Isolated
         } else {
             TargetState::Healthy
@@ -283,7 +283,7 @@ impl Play<'_, '_, '_> {
             hit_leader: task.effects.contains(&TaskEffect::Failover),
             ..FaultTarget::for_serving_nodes(nodes, &self.view)
         };
-        let mut planned = ScheduledFault::new(Kind::Maintenance, Target::All, 0);
+        let mut planned = ScheduledFault::new(FaultKind::Maintenance, Target::All, 0);
         planned.details.task = Some(task.name.to_owned());
         let state = running.state();
         let injection = Injection {
@@ -309,7 +309,7 @@ impl Play<'_, '_, '_> {
     /// Returns whether a task that is about to be healed must settle, and waits for the servers that it may need.
     pub(super) async fn prepare_end_of_task(&mut self, task: &Active) -> crate::Result<bool> {
         let (round, is_task) = (self.round, |active: &Active| {
-            active.injection.fault.kind == Kind::Maintenance
+            active.injection.fault.kind == FaultKind::Maintenance
         });
         if !is_task(task) {
             return Ok(false);
@@ -321,7 +321,7 @@ impl Play<'_, '_, '_> {
         // A server that runs again but does not serve is no excuse. One that cannot start has a finding of its own.
         let has_restarted = |unhealed: &Injection| {
             let is_running = |node| round.run.ctx.process(node).is_some();
-            matches!(unhealed.fault.kind, Kind::Kill | Kind::Stop)
+            matches!(unhealed.fault.kind, FaultKind::Kill | FaultKind::Stop)
                 && unhealed.target.nodes.iter().all(is_running)
                 && !round.has_crash_loop()
         };

@@ -1,7 +1,7 @@
 //! The step `wait`. Each condition uses what the status reports, and falls back on time where it reports too little.
 
 use super::{DEAD_SERVER, Halt, Play, Played, listed};
-use crate::Kind;
+use crate::FaultKind;
 use crate::cluster::catch_up::highest_index;
 use crate::explore::MAX_ATTEMPTS;
 use crate::explore::pace::{
@@ -106,8 +106,8 @@ impl Play<'_, '_, '_> {
                 let why = format!("{among} elected no leader within {timeout:.0?}");
                 return Err(self.give_up(why).await);
             }
-            let is_delayed =
-                (self.active.iter()).any(|active| active.injection.fault.kind == Kind::SlowLink);
+            let is_delayed = (self.active.iter())
+                .any(|active| active.injection.fault.kind == FaultKind::SlowLink);
             self.sleep(if is_delayed {
                 POLL_INTERVAL
             } else {
@@ -197,7 +197,7 @@ impl Play<'_, '_, '_> {
         self.sleep(snapshot_time).await?;
         self.round.load.set_needed(false);
         let mut kill = Fault {
-            kind: Kind::Kill,
+            kind: FaultKind::Kill,
             variant: None,
             target: servers.clone(),
             peers: None,

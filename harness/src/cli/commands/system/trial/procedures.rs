@@ -5,7 +5,7 @@ use crate::exit::Result;
 use crate::run::checks::recovery::events::EventKind;
 use crate::run::checks::replicas::{IdleComparison, Written};
 use itertools::Itertools;
-use nemesis::{Capabilities, Context, Kind, ScheduledFault, Target, View};
+use nemesis::{Capabilities, Context, FaultKind, ScheduledFault, Target, View};
 use std::time::{Duration, Instant};
 use systems::Call;
 use systems::{Backups, ServerStatus, Snapshots};
@@ -91,7 +91,7 @@ impl Trial {
         // A compaction may have removed the events.
         self.ops
             .retain(|op| !matches!(op, checker::Op::Watch { .. }));
-        self.try_fault(Kind::Wipe).await;
+        self.try_fault(FaultKind::Wipe).await;
         if let Some(snapshots) = system.snapshots() {
             let take = async |view: View| {
                 Ok(snapshots
@@ -117,7 +117,7 @@ impl Trial {
             self.try_backups(backups).await?;
         }
         // This comes last, because some stores take long to settle after it.
-        self.try_fault(Kind::Transfer).await;
+        self.try_fault(FaultKind::Transfer).await;
         Ok(())
     }
 
@@ -128,8 +128,11 @@ impl Trial {
         }
         let context = self.context.clone();
         let take_over = async |view: View| {
-            let fault =
-                ScheduledFault::new(Kind::Takeover, Target::Node(view.nodes()[0].clone()), 0);
+            let fault = ScheduledFault::new(
+                FaultKind::Takeover,
+                Target::Node(view.nodes()[0].clone()),
+                0,
+            );
             Ok(nemesis::inject_and_heal(&context, &fault, &view).await?)
         };
         self.try_procedure("second writer", take_over).await;
@@ -139,7 +142,7 @@ impl Trial {
         Ok(())
     }
 
-    async fn try_fault(&mut self, kind: Kind) {
+    async fn try_fault(&mut self, kind: FaultKind) {
         let context = self.context.clone();
         let capabilities = Capabilities::from_environment(self.environment.as_ref());
         if nemesis::check(&[kind], &capabilities, self.system.as_ref()).is_ok() {
@@ -221,9 +224,9 @@ fn follower(view: &View) -> NodeId {
         .expect("the cluster has several servers")
 }
 
-async fn inject_and_heal(context: &Context, kind: Kind, view: &View) -> anyhow::Result<()> {
+async fn inject_and_heal(context: &Context, kind: FaultKind, view: &View) -> anyhow::Result<()> {
     let mut fault = ScheduledFault::new(kind, Target::Nodes(vec![follower(view)]), 0);
-    if kind == Kind::Transfer {
+    if kind == FaultKind::Transfer {
         fault.details.peers = Some(std::mem::replace(&mut fault.target, Target::Leader));
     }
     Ok(nemesis::inject_and_heal(context, &fault, view).await?)
