@@ -15,7 +15,7 @@ jobs:
       - uses: actions/checkout@v5
       - name: The sources have this version and this repository
         run: |
-          grep -Fx "version = \"${GITHUB_REF_NAME#v}\"" pyproject.toml
+          grep -Fx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
           grep -Fx "repository = \"$GITHUB_SERVER_URL/$GITHUB_REPOSITORY\"" Cargo.toml
       - name: Install the toolchain
         run: |

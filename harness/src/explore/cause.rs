@@ -123,11 +123,11 @@ fn messages(seen: &Observation) -> Vec<String> {
 }
 
 fn injection(action: &str, phase: &str, point: &str) -> NeededInjection {
-    let mut injection = NeededInjection::default();
-    injection.action = action.into();
-    injection.phase = phase.into();
-    injection.point = point.into();
-    injection
+    NeededInjection {
+        action: action.into(),
+        phase: phase.into(),
+        point: point.into(),
+    }
 }
 
 /// Returns the signs of a run, and the faults of its suspect episodes.
@@ -338,8 +338,10 @@ mod tests {
                 json!({"symptom": "wrong-data", "kinds": ["lost-write"], "situations": situations});
             serde_json::from_value(seen).unwrap()
         };
-        let mut finding = Finding::default();
-        finding.scenario = Some("hold-snapshot".into());
+        let mut finding = Finding {
+            scenario: Some("hold-snapshot".into()),
+            ..Finding::default()
+        };
         let identity = from_record(&finding, &seen(&[Cause::SINGLE_NODE])).identity();
         assert!(identity.matches(&seen(&[Cause::SINGLE_NODE])));
         assert!(!identity.matches(&seen(&[])));

@@ -122,11 +122,13 @@ impl Launcher<'_> {
                 .split_once('.')
                 .map(|(_, name)| name)
                 .or(finding.scenario.as_deref());
-            let mut episode = Episode::default();
-            episode.scenario = Some(
-                Scenario::parse(name.unwrap_or(&stem), &spec::settings(&file)?, &stem)
-                    .usage_at(&file)?,
-            );
+            let episode = Episode {
+                scenario: Some(
+                    Scenario::parse(name.unwrap_or(&stem), &spec::settings(&file)?, &stem)
+                        .usage_at(&file)?,
+                ),
+                ..Episode::default()
+            };
             episodes.push(episode);
         }
         Ok(Some((spec, episodes)))

@@ -80,20 +80,22 @@ mod tests {
     use super::*;
 
     fn descriptions(conditions: &str) -> Vec<String> {
-        let mut finding = Finding::default();
-        finding.conditions = conditions.into();
-        finding.unsynced_files = ["n1: log (open)", "n1: snap/7.db (closed)"]
+        let finding = Finding {
+            conditions: conditions.into(),
+            unsynced_files: ["n1: log (open)", "n1: snap/7.db (closed)"]
+                .map(String::from)
+                .into(),
+            lost_operations: [
+                "n1: unlink db-journal",
+                "n1: rename snap/7.tmp -> snap/7.db",
+                "n2 (fault 4): rename snap/8.tmp -> snap/8.db",
+                "n2 (fault 4): truncate log",
+                "n2 (fault 4): and 3 more",
+            ]
             .map(String::from)
-            .into();
-        finding.lost_operations = [
-            "n1: unlink db-journal",
-            "n1: rename snap/7.tmp -> snap/7.db",
-            "n2 (fault 4): rename snap/8.tmp -> snap/8.db",
-            "n2 (fault 4): truncate log",
-            "n2 (fault 4): and 3 more",
-        ]
-        .map(String::from)
-        .into();
+            .into(),
+            ..Finding::default()
+        };
         Vec::from_iter(
             candidates(&finding)
                 .into_iter()

@@ -126,14 +126,17 @@ pub(super) fn scenarios(log: &RoundLog, nodes: usize, explorer: &Explorer) -> En
         .filter(|(_, unavailable)| nodes == 1 && unavailable.is_some());
     let impossible = Vec::from_iter(impossible.flat_map(|(scenario, _)| scenario.situations()));
     let scenarios = log.scenarios.iter().map(|(scenario, unavailable)| {
-        let mut record = ScenarioRecord::default();
-        (record.name, record.about) = (scenario.name().to_owned(), scenario.about().to_owned());
-        record.situations = scenario
-            .situations()
-            .into_iter()
-            .filter(|name| unavailable.is_some() || !impossible.contains(name))
-            .map(str::to_owned)
-            .collect();
+        let mut record = ScenarioRecord {
+            name: scenario.name().to_owned(),
+            about: scenario.about().to_owned(),
+            situations: scenario
+                .situations()
+                .into_iter()
+                .filter(|name| unavailable.is_some() || !impossible.contains(name))
+                .map(str::to_owned)
+                .collect(),
+            ..ScenarioRecord::default()
+        };
         record.unavailable.clone_from(unavailable);
         record.is_inapplicable = unavailable.is_some() && explorer.is_inapplicable(scenario);
         record
@@ -287,10 +290,10 @@ mod tests {
     #[test]
     fn only_an_episode_whose_data_were_checked_has_survived() {
         use Outcome::{Failed, Survived, Undecided};
-        let episodes = [None, Some("no response"), None, Some("no response")].map(|why| {
-            let mut episode = Episode::default();
-            (episode.is_verified, episode.unchecked) = (true, why.map(str::to_owned));
-            episode
+        let episodes = [None, Some("no response"), None, Some("no response")].map(|why| Episode {
+            is_verified: true,
+            unchecked: why.map(str::to_owned),
+            ..Episode::default()
         });
         for (valid, culprit, expected) in [
             (
@@ -330,8 +333,10 @@ mod tests {
             (true, false, false),
             (false, true, false),
         ] {
-            let mut round = Round::default();
-            round.bypassed = true;
+            let mut round = Round {
+                bypassed: true,
+                ..Round::default()
+            };
             excuse_bypass(&mut round, was_starved, has_injected);
             assert_eq!(round.bypassed, expected);
         }

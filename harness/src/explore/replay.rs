@@ -436,10 +436,11 @@ mod tests {
                 {action: torn-write, at: after write snap}, {action: kill, at: after unlink log}]}
             - verify
             - fault: {kind: transfer, peers: absent}";
-        let mut episode = Episode::default();
-        episode.schedule = serde_json::from_value(faults).unwrap();
-        episode.scenario = Some(Scenario::parse("catch-up", steps, "test").unwrap());
-        episode
+        Episode {
+            schedule: serde_json::from_value(faults).unwrap(),
+            scenario: Some(Scenario::parse("catch-up", steps, "test").unwrap()),
+            ..Episode::default()
+        }
     }
 
     fn replay() -> Replay {

@@ -27,14 +27,16 @@ struct Episodes {
 }
 
 pub(crate) fn record(episode: &Episode) -> EpisodeRecord {
-    let mut record = EpisodeRecord::default();
-    record.scenario = episode
-        .scenario
-        .as_ref()
-        .map(Scenario::name)
-        .unwrap_or_default()
-        .to_owned();
-    record.seconds = episode.took.as_secs_f64();
+    let mut record = EpisodeRecord {
+        scenario: episode
+            .scenario
+            .as_ref()
+            .map(Scenario::name)
+            .unwrap_or_default()
+            .to_owned(),
+        seconds: episode.took.as_secs_f64(),
+        ..EpisodeRecord::default()
+    };
     record.abandoned.clone_from(&episode.abandoned);
     record.unchecked.clone_from(&episode.unchecked);
     record.tasks = Vec::from_iter(episode.tasks.iter().map(|task| {

@@ -240,14 +240,15 @@ mod tests {
 
     /// Returns a round in which some kills were survived before an I/O error was not.
     fn round(survived: usize) -> Round {
-        let injection = |action: &str, outcome| {
-            let mut injection = Injection::default();
-            injection.site = Site::new("steady", "leader", "before sync log");
-            (injection.action, injection.outcome) = (action.into(), outcome);
-            injection
+        let injection = |action: &str, outcome| Injection {
+            site: Site::new("steady", "leader", "before sync log"),
+            action: action.into(),
+            outcome,
         };
-        let mut round = Round::default();
-        round.injections = vec![injection("kill", Outcome::Survived); survived];
+        let mut round = Round {
+            injections: vec![injection("kill", Outcome::Survived); survived],
+            ..Round::default()
+        };
         round.injections.push(injection("eio", Outcome::Failed));
         round
     }

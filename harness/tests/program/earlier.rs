@@ -245,7 +245,9 @@ pub fn assert_preserved(before: &Value, after: &Value, path: &str) {
                 let is_latency = path.contains("latency.operations") && name.ends_with("_ms");
                 if is_latency || CORRECTED.contains(&name.as_str()) {
                     assert!(after.get(name).is_some(), "{path}.{name} is gone");
-                } else if name == "rows" {
+                } else if name == "not_exercised" {
+                    assert_gaps_preserved(value, after, path);
+                } else if name == "rows" && !path.ends_with(".summary") {
                     assert_metrics_preserved(value, &after[name], path);
                 } else if name != "sentence" || before.get("groups").is_none() {
                     let current = results::migrate::RENAMED_SPEC_FIELDS.current(name);
@@ -271,6 +273,26 @@ pub fn assert_preserved(before: &Value, after: &Value, path: &str) {
             );
         }
         _ => assert_eq!(after, before, "{path}"),
+    }
+}
+
+/// Asserts that a run still has each sentence of its `not_exercised`, or the facts of that sentence in their field.
+fn assert_gaps_preserved(sentences: &Value, run: &Value, path: &str) {
+    let list = |field: &str| run[field].as_array().cloned().unwrap_or_default();
+    for sentence in sentences.as_array().unwrap() {
+        let text = sentence.as_str().unwrap();
+        if let Some(kinds) = text.strip_prefix("Faults: none of these was planned: ") {
+            let kinds = Vec::from_iter(kinds.trim_end_matches('.').split(", "));
+            assert_eq!(list("unplanned_faults"), kinds, "{path}");
+        } else if text.starts_with("The store's own defaults were replaced") {
+            assert_eq!(
+                list("deviations").len(),
+                text.matches("(stock: ").count(),
+                "{path}"
+            );
+        } else {
+            assert!(list("not_exercised").contains(sentence), "{path}: {text}");
+        }
     }
 }
 

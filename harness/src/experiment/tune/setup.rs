@@ -66,10 +66,7 @@ fn why_unavailable(
     }
     let (kind, ..) = schedule::injection(fault)?;
     let mut spec = checked.spec.clone();
-    spec.schedule = schedule::example(fault)
-        .into_iter()
-        .map(Into::into)
-        .collect();
+    spec.schedule = schedule::example(fault);
     spec.prefill.0 = spec.prefill.0.min(MAX_CHECK_STATE_BYTES);
     prepare::why_impossible(spec, binary, kind, environment)
 }

@@ -338,8 +338,10 @@ mod tests {
     }
 
     fn avoided(known: &[KnownFinding], finding: Value) -> Vec<String> {
-        let mut header = Exploration::default();
-        header.known = known.to_vec();
+        let header = Exploration {
+            known: known.to_vec(),
+            ..Exploration::default()
+        };
         let summary = Summary::new(&header, &[Entry::Finding(from_value(finding).unwrap())]);
         for_round(&present(&summary), 0)
             .descriptions

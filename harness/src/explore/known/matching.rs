@@ -115,9 +115,11 @@ mod tests {
 
     #[test]
     fn a_trigger_needs_its_control_and_a_reproducer_excuses_only_its_own_kinds() {
-        let mut entry = KnownFinding::default();
-        entry.name = "a".into();
-        entry.matches = from_value(json!({"kinds": ["stale-read"], "task": "move"})).unwrap();
+        let entry = KnownFinding {
+            name: "a".into(),
+            matches: from_value(json!({"kinds": ["stale-read"], "task": "move"})).unwrap(),
+            ..KnownFinding::default()
+        };
         let known = [entry];
         for (kinds, is_own, is_refuted, expected) in [
             (
@@ -147,8 +149,11 @@ mod tests {
             ("2027-01-01", "kill", false, true),
             ("", "", false, true),
         ] {
-            let mut entry = KnownFinding::default();
-            (entry.name, entry.accepted) = ("a".into(), accepted.into());
+            let mut entry = KnownFinding {
+                name: "a".into(),
+                accepted: accepted.into(),
+                ..KnownFinding::default()
+            };
             let cause = json!({"kinds": ["lost-write"], "situation": "single-node", "conditions": conditions});
             entry.matches = from_value(cause).unwrap();
             let seen =

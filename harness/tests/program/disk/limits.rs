@@ -136,7 +136,7 @@ fn the_output_of_a_step_is_not_data_outside_the_disk() {
     let (_permit, sandbox) = (cluster_permit(), Sandbox::new());
     let read = |name| std::fs::read_to_string(store(name)).unwrap();
     sandbox.write("durable.py", &read("durable.py"));
-    let task = "maintenance: {report: {every: 300ms, command: [sh, -c, 'yes DONE | head -n 99']}}";
+    let task = "maintenance: {report: {every: 1s, command: [sh, -c, 'yes DONE | head -n 99']}}";
     sandbox.write("store.yaml", &(read("durable.yaml") + task));
     let spec = format!("{{system: store.yaml, maintenance: true, schedule: [{POWER_LOSS}]}}");
     sandbox.write("spec.yaml", &spec);

@@ -60,6 +60,7 @@ pub struct Setting {
 /// The meaning of a setting, in system-independent terms.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
+#[expect(clippy::enum_variant_names, reason = "descriptions use these names")]
 pub enum SettingMeaning {
     IntervalEntries,
     IntervalBytes,

@@ -311,9 +311,12 @@ mod tests {
             ([10, 11, 12, 13], 4, "Lease held by another", false),
             ([10, 11, 12, 13], 4, "Address already in use", false),
         ] {
-            let mut crash_loop = CrashLoop::default();
-            crash_loop.exits = exits_s.map(|s| s * SECOND).into();
-            (crash_loop.identical_exits, crash_loop.first_error) = (identical_exits, error.into());
+            let crash_loop = CrashLoop {
+                exits: exits_s.map(|s| s * SECOND).into(),
+                identical_exits,
+                first_error: error.into(),
+                ..CrashLoop::default()
+            };
             assert_eq!(is_stable(&crash_loop, 10 * SECOND), expected, "{error}");
         }
     }
@@ -328,9 +331,12 @@ mod tests {
             (&[10, 11, 26], 25, "Address already in use", false),
             (&[10, 11, 86], 85, "Address already in use", true),
         ] {
-            let mut crash_loop = CrashLoop::default();
-            crash_loop.exits = exits_s.iter().map(|s| s * SECOND).collect();
-            (crash_loop.last_start, crash_loop.first_error) = (last_start_s * SECOND, error.into());
+            let crash_loop = CrashLoop {
+                exits: exits_s.iter().map(|s| s * SECOND).collect(),
+                last_start: last_start_s * SECOND,
+                first_error: error.into(),
+                ..CrashLoop::default()
+            };
             assert_eq!(
                 is_certain(&crash_loop, 10 * SECOND, 15 * SECOND),
                 expected,
