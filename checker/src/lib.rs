@@ -39,7 +39,6 @@ pub mod formats;
 #[cfg(feature = "generate")]
 pub mod generate;
 mod graph;
-mod guided;
 pub mod history;
 mod meter;
 pub mod model;
@@ -51,7 +50,6 @@ pub mod page;
 mod prefixes;
 mod recorder;
 mod registry;
-mod special;
 pub mod store;
 mod verdict;
 mod violation;

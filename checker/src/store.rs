@@ -189,11 +189,6 @@ impl Store {
         list + set + queue + self.stacks.get(key).map_or(0, Vec::len)
     }
 
-    /// Returns the number of successful operations other than reads, which is the length that a log would have.
-    pub fn changes(&self) -> u64 {
-        self.changes
-    }
-
     /// Applies an operation, and returns its result or the reason why it was rejected.
     pub fn apply(&mut self, op: &Op) -> Result<Ret, Reason> {
         let ret = self.perform(op)?;
@@ -432,7 +427,7 @@ mod tests {
         ] {
             assert_eq!(describe(&mut store, op.clone()), expected, "{op:?}");
         }
-        assert_eq!(store.changes(), 6);
+        assert_eq!(store.changes, 6);
     }
 
     #[test]

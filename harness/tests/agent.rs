@@ -61,14 +61,14 @@ impl Connection {
     fn send_command(&mut self, command: AgentCommand) -> Result<AgentResponse, ErrorResponse> {
         let id = self.next;
         self.next += 1;
-        let mut line = serde_json::to_vec(&Request { id, ask: command }).unwrap();
+        let mut line = serde_json::to_vec(&Request { id, command }).unwrap();
         line.push(b'\n');
         self.to.write_all(&line).unwrap();
         let mut line = String::new();
         self.from.read_line(&mut line).unwrap();
         let reply: Reply = serde_json::from_str(&line).unwrap();
         assert_eq!(reply.id, id);
-        reply.answer
+        reply.response
     }
 
     /// Returns the daemon's process.

@@ -101,7 +101,6 @@ pub struct Recovered {
     pub loaded: Loaded,
     /// Boot counter, incremented on every start.
     pub boot: u64,
-    pub torn_bytes: u64,
     pub log: DeltaLog,
     pub checkpoints: Checkpoints,
 }
@@ -114,21 +113,8 @@ pub struct Opened {
     threads: usize,
 }
 
-/// Opens a data directory that belongs to `server` or has no owner yet. Fails if another server owns it.
-pub fn open_as(
-    server: ServerId,
-    disk: Arc<dyn Disk>,
-    segments: Segments,
-    min_boot: u64,
-    policy: Policy,
-    threads: usize,
-) -> Result<Opened, StoreError> {
-    let layout = Layout::default();
-    open_shards_as(server, &layout, disk, segments, min_boot, policy, threads)
-}
-
-/// Like [`open_as`], for the given shard layout. Fails if the directory has a different layout.
-pub fn open_shards_as(
+/// Opens a data directory that belongs to `server` or has no owner yet. Fails if another server owns it, or if it has another layout.
+pub fn open(
     server: ServerId,
     layout: &Layout,
     disk: Arc<dyn Disk>,
@@ -141,34 +127,6 @@ pub fn open_shards_as(
     if !unowned && log::is_gone(disk.as_ref())? {
         return Err(StoreError::NoLog);
     }
-    let opened = open_shards(layout, disk.clone(), segments, min_boot, policy, threads)?;
-    if unowned {
-        // Written last, so that an owner file proves that a log existed.
-        owner::write(disk.as_ref(), server)?;
-    }
-    Ok(opened)
-}
-
-/// Reads the manifest and the log, using up to `threads` threads.
-pub fn open(
-    disk: Arc<dyn Disk>,
-    segments: Segments,
-    min_boot: u64,
-    policy: Policy,
-    threads: usize,
-) -> Result<Opened, StoreError> {
-    let layout = Layout::default();
-    open_shards(&layout, disk, segments, min_boot, policy, threads)
-}
-
-fn open_shards(
-    layout: &Layout,
-    disk: Arc<dyn Disk>,
-    segments: Segments,
-    min_boot: u64,
-    policy: Policy,
-    threads: usize,
-) -> Result<Opened, StoreError> {
     if unfinished::is_marked(disk.as_ref()) {
         return Err(StoreError::Unfinished);
     }
@@ -182,7 +140,11 @@ fn open_shards(
     let parts = parts.collect::<Result<Vec<_>, _>>();
     let parts = parts.map_err(data_dir::ShardDirError::Io)?;
     let checkpoints = Checkpoints::open_shards(parts, min_boot, policy)?;
-    let (log, replayed) = DeltaLog::open_shards(disk, segments, layout.shards(), threads)?;
+    let (log, replayed) = DeltaLog::open(disk.clone(), segments, layout.shards(), threads)?;
+    if unowned {
+        // Written last, so that an owner file proves that a log existed.
+        owner::write(disk.as_ref(), server)?;
+    }
     Ok(Opened {
         log,
         shards: replayed.into_iter().zip(checkpoints).collect(),
@@ -204,8 +166,8 @@ pub(crate) fn make<S, L, T, E: From<StoreError>>(
     // Write the log first. A directory with a log but no manifest is rejected, so a crash cannot leave one that looks
     // complete.
     let segments = Segments::with_size(SEGMENT_BYTES);
-    let (mut written, _) = DeltaLog::open_shards(into.clone(), segments, layout.shards(), 1)
-        .map_err(StoreError::from)?;
+    let (mut written, _) =
+        DeltaLog::open(into.clone(), segments, layout.shards(), 1).map_err(StoreError::from)?;
     let sources = layout.all().zip(sources);
     let logged = sources.map(|(shard, source)| log(shard, source, &mut written));
     let logged = logged.collect::<Result<Vec<L>, E>>()?;
@@ -238,7 +200,6 @@ impl Opened {
             restored: shard.restored,
             loaded: shard.loaded,
             boot: shard.boot,
-            torn_bytes: recovered.torn_bytes,
             log: recovered.log,
             checkpoints: shard.checkpoints,
         })
@@ -302,7 +263,7 @@ fn load(
     if found != (restored.base, restored.entries.len()) && restored.entries.is_empty() {
         // Record in the log that it now starts at the checkpoint, before anything is appended. A log that continues
         // past the checkpoint must not get this mark, which would truncate it.
-        log.append_to(shard, Some(restored.base), &[], None, 0)?;
+        log.append(shard, Some(restored.base), &[], None, 0)?;
         log.sync()?;
     }
     if let Load::First = when {

@@ -70,14 +70,7 @@ pub trait Servers: Send + Sync {
         false
     }
     /// Changes the settings of servers that are started from now on. Running servers are unaffected.
-    fn set(&self, settings: &BTreeMap<String, String>) -> Result<()> {
-        match settings.keys().next() {
-            None => Ok(()),
-            Some(setting) => Err(Error::Setting(format!(
-                "{setting} cannot be changed after the servers have started"
-            ))),
-        }
-    }
+    fn set(&self, settings: &BTreeMap<String, String>) -> Result<()>;
 }
 
 /// Systems whose servers report their status.
@@ -102,9 +95,7 @@ pub trait Monitor: Send + Sync {
     }
     /// Returns whether servers compact their log and report its first index, so that a follower can deliberately be
     /// left behind.
-    fn reports_log_start(&self) -> bool {
-        false
-    }
+    fn reports_log_start(&self) -> bool;
     /// Returns the status fields whose absence makes [`Self::reports_log_start`] false, as a description names them.
     fn missing_log_fields(&self) -> Vec<&'static str> {
         Vec::new()

@@ -40,87 +40,46 @@ pub trait Disk: Send + Sync {
     /// Reverts the flips, except where the data has been overwritten.
     fn repair(&self, flips: &[Flip]) -> Result<()>;
     /// Makes the files that are no longer open for writing durable, as if the store had been installed long ago.
-    fn finish_setup(&self) -> Result<()> {
-        Ok(())
-    }
+    fn finish_setup(&self) -> Result<()>;
     /// Stops writing back old changes without a sync, so that a later power loss takes what one would take now.
-    fn stop_writeback(&self) -> Result<()> {
-        Ok(())
-    }
-    /// Returns how much data has been written through the disk, or `None` if the disk does not count it.
-    fn activity(&self) -> Result<Option<Activity>> {
-        Ok(None)
-    }
+    fn stop_writeback(&self) -> Result<()>;
+    /// Returns how much data has been written through the disk.
+    fn activity(&self) -> Result<Activity>;
     /// Returns how often the disk has passed each crash point.
-    fn points(&self) -> Result<BTreeMap<Point, u64>> {
-        Ok(BTreeMap::new())
-    }
+    fn points(&self) -> Result<BTreeMap<Point, u64>>;
     /// Makes the disk freeze at the first of these points that it reaches, until [`Disk::act`] is called.
-    fn arm(&self, _points: &[Point]) -> Result<()> {
-        Err(Error::Unsupported("this disk has no crash points".into()))
-    }
+    fn arm(&self, points: &[Point]) -> Result<()>;
     /// Like [`Disk::arm`] with all points but these, including those that the disk has never passed.
-    fn arm_all_except(&self, _points: &[Point]) -> Result<()> {
-        Err(Error::Unsupported("this disk has no crash points".into()))
-    }
+    fn arm_all_except(&self, points: &[Point]) -> Result<()>;
     /// Lets the disk pass each armed point this many times before it freezes there. [`Disk::act`] resets the count.
-    fn skip(&self, _passes: u64) -> Result<()> {
-        Err(Error::Unsupported("this disk has no crash points".into()))
-    }
+    fn skip(&self, passes: u64) -> Result<()>;
     /// Returns how often the disk has passed each crash point since the last call, in the order of their first passes.
-    fn drain_points(&self) -> Result<Vec<(Point, u64)>> {
-        Ok(Vec::new())
-    }
+    fn drain_points(&self) -> Result<Vec<(Point, u64)>>;
     /// Returns the files with changes that a power loss would undo, each with whether it is open for writing.
-    fn unsynced_files(&self) -> Result<Vec<(String, bool)>> {
-        Ok(Vec::new())
-    }
+    fn unsynced_files(&self) -> Result<Vec<(String, bool)>>;
     /// Returns the point at which the disk is frozen, if it is.
-    fn frozen(&self) -> Result<Option<Freeze>> {
-        Ok(None)
-    }
+    fn frozen(&self) -> Result<Option<Freeze>>;
     /// Disarms all points. If the disk is frozen, applies the action to the operation at the point.
-    fn act(&self, _action: PointAction) -> Result<()> {
-        Ok(())
-    }
+    fn act(&self, action: PointAction) -> Result<()>;
     /// Lets power losses undo name operations from now on. Earlier ones are durable. `seed` decides how many survive.
-    fn set_filesystem(&self, _filesystem: Filesystem, _seed: u64) -> Result<()> {
-        Err(Error::Unsupported(
-            "this disk cannot undo name operations".into(),
-        ))
-    }
+    fn set_filesystem(&self, filesystem: Filesystem, seed: u64) -> Result<()>;
     /// Makes the disk sync after each operation at these points, as if the store did.
-    fn add_syncs(&self, _points: &[Point]) -> Result<()> {
-        Err(Error::Unsupported("this disk cannot add syncs".into()))
-    }
-    /// Stops passing syncs on to the real disk, unless that is on another machine, which may really be reset.
-    fn skip_real_syncs(&self) {}
+    fn add_syncs(&self, points: &[Point]) -> Result<()>;
+    /// Stops passing syncs on to the real disk, if that cannot lose power.
+    fn skip_real_syncs(&self);
     /// Makes all name operations so far durable.
-    fn write_back_names(&self) -> Result<()> {
-        Ok(())
-    }
+    fn write_back_names(&self) -> Result<()>;
     /// Returns the name operations that the last power loss has undone, oldest first.
-    fn lost_operations(&self) -> Result<Vec<String>> {
-        Ok(Vec::new())
-    }
+    fn lost_operations(&self) -> Result<Vec<String>>;
     /// Returns the first refusal of each call that ext4 accepts, oldest first.
-    fn refusals(&self) -> Result<Vec<Refusal>> {
-        Ok(Vec::new())
-    }
+    fn refusals(&self) -> Result<Vec<Refusal>>;
     /// Returns the symbolic links that leave the disk and behind which data has changed since the setup. The disk must not
     /// be frozen.
-    fn external_links(&self) -> Result<Vec<ExternalLink>> {
-        Ok(Vec::new())
-    }
+    fn external_links(&self) -> Result<Vec<ExternalLink>>;
     /// Returns a file outside the disk in which the node has changed data since the setup. It is in the node's directory, or
     /// `server` has it open. `scratch` has the patterns of files that are known not to be data.
-    fn external_file(
-        &self,
-        _server: Option<&Process>,
-        _scratch: &[String],
-    ) -> Result<Option<String>> {
-        Ok(None)
-    }
+    fn external_file(&self, server: Option<&Process>, scratch: &[String])
+    -> Result<Option<String>>;
 }
 
 /// Returns why this machine cannot have simulated disks, or `None` if it can.
@@ -252,8 +211,8 @@ impl Disk for faultfs::Disk {
         Ok(())
     }
 
-    fn activity(&self) -> Result<Option<Activity>> {
-        Ok(Some(self.activity()))
+    fn activity(&self) -> Result<Activity> {
+        Ok(self.activity())
     }
 
     fn points(&self) -> Result<BTreeMap<Point, u64>> {

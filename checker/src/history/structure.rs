@@ -74,14 +74,6 @@ pub struct Operation<'a> {
 }
 
 impl Structure {
-    /// Returns a process's pending operation, for parsers of completions that omit fields.
-    pub fn open(&self, process: ProcessId) -> Option<&Op> {
-        self.open
-            .get(process)
-            .filter(|open| !open.crashed)
-            .map(|open| &open.op)
-    }
-
     /// Validates the next event. For a completion, returns the position of its invocation.
     pub fn accept(
         &mut self,

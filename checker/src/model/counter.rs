@@ -2,7 +2,7 @@
 
 use super::Model;
 use crate::history::Operation;
-use crate::special::{self, Decision};
+use crate::linearizability::procedures::{self, Decision};
 use crate::{Op, Ret};
 
 /// A counter that starts at 0. Added amounts may be negative.
@@ -36,14 +36,14 @@ impl Model for Counter {
 
     fn decide(&self, operations: &[Operation<'_>], end: u32) -> Option<Decision> {
         if self.sum == 0 {
-            special::counter::decide(operations, end)
+            procedures::counter::decide(operations, end)
         } else {
             None
         }
     }
 
     fn contradiction(&self, operations: &[Operation<'_>]) -> Vec<usize> {
-        special::counter::contradiction(operations)
+        procedures::counter::contradiction(operations)
     }
 
     fn describe(&self) -> String {

@@ -2,7 +2,7 @@
 
 use super::Model;
 use crate::history::Operation;
-use crate::special::{self, Decision};
+use crate::linearizability::procedures::{self, Decision};
 use crate::{Op, Ret, Value};
 use std::collections::VecDeque;
 
@@ -36,14 +36,14 @@ impl Model for FifoQueue {
 
     fn decide(&self, operations: &[Operation<'_>], end: u32) -> Option<Decision> {
         if self.values.is_empty() {
-            special::fifo_queue::decide(operations, end)
+            procedures::fifo_queue::decide(operations, end)
         } else {
             None
         }
     }
 
     fn contradiction(&self, operations: &[Operation<'_>]) -> Vec<usize> {
-        special::fifo_queue::contradiction(operations)
+        procedures::fifo_queue::contradiction(operations)
     }
 
     fn memory(&self) -> usize {

@@ -2,7 +2,7 @@
 
 use super::{Footprint, Model, OperationClass, Register};
 use crate::history::Operation;
-use crate::special::{Decision, NO_DEADLINE, fragments, texts};
+use crate::linearizability::procedures::{Decision, NO_DEADLINE, fragments, texts};
 use crate::{Op, Ret, Value};
 
 /// One key of a store, with get (`read`), put (`write`), `delete`, `cas` and append (`concat`). The key is initially

@@ -2,7 +2,7 @@
 
 use super::Model;
 use crate::history::Operation;
-use crate::special::{self, Decision};
+use crate::linearizability::procedures::{self, Decision};
 use crate::{Op, Ret};
 
 /// A list that is initially empty. A read returns all entries, oldest first.
@@ -40,14 +40,14 @@ impl Model for Log {
 
     fn decide(&self, operations: &[Operation<'_>], end: u32) -> Option<Decision> {
         if self.entries.is_empty() {
-            special::log::decide(operations, end)
+            procedures::log::decide(operations, end)
         } else {
             None
         }
     }
 
     fn contradiction(&self, operations: &[Operation<'_>]) -> Vec<usize> {
-        special::log::contradiction(operations)
+        procedures::log::contradiction(operations)
     }
 
     fn memory(&self) -> usize {

@@ -69,10 +69,10 @@ pub(crate) use semaphore::Semaphore;
 pub(crate) use set::Set;
 pub(crate) use stack::Stack;
 
-use crate::guided::Effort;
 use crate::history::Operation;
-pub use crate::special::Decision;
-pub use crate::special::texts::OperationClass;
+use crate::linearizability::heuristics::Effort;
+pub use crate::linearizability::procedures::Decision;
+pub use crate::linearizability::procedures::texts::OperationClass;
 use crate::{Key, Op, Ret, Value};
 use std::fmt::Debug;
 use std::hash::Hash;

@@ -1,9 +1,9 @@
 //! The model of several registers that are accessed atomically.
 
 use super::Model;
-use crate::guided::{self, Effort};
 use crate::history::Operation;
-use crate::special::{NO_DEADLINE, spans};
+use crate::linearizability::heuristics::{self, Effort};
+use crate::linearizability::procedures::{NO_DEADLINE, spans};
 use crate::{Key, Mop, MopResult, Op, Ret, Value};
 
 /// Many registers as one object, with read-write transactions, multi-key reads and all single-register operations.
@@ -112,7 +112,7 @@ impl Model for MultiRegister {
     }
 
     fn find_order(&self, operations: &[Operation<'_>], effort: &mut Effort) -> Option<Vec<usize>> {
-        guided::multi_register::find_order(
+        heuristics::multi_register::find_order(
             spans(operations, NO_DEADLINE),
             |key| self.get(key),
             effort,

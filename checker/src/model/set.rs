@@ -2,7 +2,7 @@
 
 use super::Model;
 use crate::history::Operation;
-use crate::special::{self, Decision};
+use crate::linearizability::procedures::{self, Decision};
 use crate::{Op, Ret};
 
 /// A set that is initially empty. Adding a present element or removing an absent one succeeds and changes nothing. A
@@ -58,14 +58,14 @@ impl Model for Set {
 
     fn decide(&self, operations: &[Operation<'_>], end: u32) -> Option<Decision> {
         if self.elements.is_empty() {
-            special::set::decide(operations, end)
+            procedures::set::decide(operations, end)
         } else {
             None
         }
     }
 
     fn contradiction(&self, operations: &[Operation<'_>]) -> Vec<usize> {
-        special::set::contradiction(operations)
+        procedures::set::contradiction(operations)
     }
 
     fn memory(&self) -> usize {

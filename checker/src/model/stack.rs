@@ -1,9 +1,9 @@
 //! The model of a last-in, first-out stack.
 
 use super::Model;
-use crate::guided::{self, Effort};
 use crate::history::Operation;
-use crate::special::{NO_DEADLINE, spans};
+use crate::linearizability::heuristics::{self, Effort};
+use crate::linearizability::procedures::{NO_DEADLINE, spans};
 use crate::{Op, Ret, Value};
 
 /// A stack that is initially empty. A pop returns nil if the stack is empty.
@@ -32,7 +32,7 @@ impl Model for Stack {
     }
 
     fn find_order(&self, operations: &[Operation<'_>], effort: &mut Effort) -> Option<Vec<usize>> {
-        guided::stack::find_order(&spans(operations, NO_DEADLINE), effort)
+        heuristics::stack::find_order(&spans(operations, NO_DEADLINE), effort)
     }
 
     fn memory(&self) -> usize {

@@ -216,7 +216,7 @@ pub(crate) struct Resume {
 }
 
 impl Resume {
-    /// Fails if the flag is given without a directory. A directory without the flag is the former spelling, and resumes too.
+    /// Fails if the flag is given without a directory. A directory without the flag resumes too.
     pub fn check(self, argument: Option<&std::path::Path>) -> Result<()> {
         if self.resume && !argument.is_some_and(|path| path.is_dir()) {
             return Err(crate::exit::Failure::usage(

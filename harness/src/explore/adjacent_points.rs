@@ -106,7 +106,7 @@ impl Trials<'_> {
             let others = self.others.len();
             match self.decide(variant.clone()).await? {
                 Trial::Failed(failing) => {
-                    remove_data(failing.run.folder.path())?;
+                    remove_data(failing.run.directory.path())?;
                     return Ok(true);
                 }
                 Trial::Undecided if self.others.len() > others => {}

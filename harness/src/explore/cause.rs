@@ -35,7 +35,6 @@ const READS_OF_WRONG_REPLICA: [&str; 5] = [
 /// Returns the cause of a finding as far as its record tells it.
 pub(crate) fn from_record(finding: &Finding, seen: &Observation) -> Cause {
     let mut cause = seen.signs();
-    cause.messages = messages(seen);
     cause.conditions.clone_from(&finding.conditions);
     cause.responders.extend(seen.responder);
     if finding.scenario.is_none() && finding.site.is_none() {
@@ -111,15 +110,6 @@ pub(super) fn is_chain(scenario: &str) -> bool {
 
 fn built_in(name: &str) -> Option<&'static Scenario> {
     Scenario::built_in().find(|scenario| scenario.name() == name)
-}
-
-/// Returns the `messages` of a known finding: its kinds, each crash with its first error.
-fn messages(seen: &Observation) -> Vec<String> {
-    let messages = seen.kinds.iter().map(|kind| match seen.errors.first() {
-        Some(error) if kinds::is_crash(kind) => format!("{kind}: {error}"),
-        _ => kind.clone(),
-    });
-    messages.collect()
 }
 
 fn injection(action: &str, phase: &str, point: &str) -> NeededInjection {
@@ -233,8 +223,8 @@ fn is_only_alarm(log_patterns: &Verdict) -> bool {
 pub(super) fn violations(run: CheckedRun) -> Vec<CheckedRun> {
     let part = |is_crash: bool| {
         let mut part = CheckedRun {
-            said: Default::default(),
-            folder: run.folder.clone(),
+            report: Default::default(),
+            directory: run.directory.clone(),
             recorded: run.recorded.clone(),
             results: run.results.clone(),
         };
@@ -436,7 +426,12 @@ mod tests {
                 verdicts: verdicts.into_iter().collect(),
                 ..Default::default()
             });
-            assert_eq!(messages(&signs(&results)), expected);
+            let seen = signs(&results);
+            let with_error = |kind: &String| match seen.errors.first() {
+                Some(error) if kinds::is_crash(kind) => format!("{kind}: {error}"),
+                _ => kind.clone(),
+            };
+            assert_eq!(Vec::from_iter(seen.kinds.iter().map(with_error)), expected);
         }
     }
 
@@ -492,8 +487,8 @@ mod tests {
             };
             let root = tempfile::tempdir().unwrap();
             let run = CheckedRun {
-                said: Default::default(),
-                folder: results::RunDir::create(root.path(), "round", 1).unwrap(),
+                report: Default::default(),
+                directory: results::RunDir::create(root.path(), "round", 1).unwrap(),
                 results: results::measure(&recorded),
                 recorded,
             };

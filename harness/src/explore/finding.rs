@@ -59,7 +59,7 @@ pub(super) fn describe(
     {
         violation.description = shorten_keys(&violation.description);
     }
-    let logs = ServerLogs::new(&failed.folder, failed.results.marks.load_end);
+    let logs = ServerLogs::new(&failed.directory, failed.results.marks.load_end);
     let first_error = Quotations::new(&logs).first_new_error(first.start_ms * 1_000_000);
     finding.first_error = first_error.filter(|error| {
         let location = error.rsplit(' ').next().unwrap_or_default();

@@ -37,7 +37,7 @@ impl Launcher<'_> {
         failure_rate: FailureRate,
     ) -> Result<String> {
         let write = |name: &str, text: String| {
-            let path = failed.folder.path().join(name);
+            let path = failed.directory.path().join(name);
             std::fs::write(&path, text).harness_at(&path)
         };
         if !replay.scenario.is_empty() {
@@ -56,7 +56,7 @@ impl Launcher<'_> {
         spec.failure_rate =
             Some(failure_rate).filter(|rate| rate.failed == 0 || !replay.scenario.is_empty());
         write(FINDING_SPEC, serde_yaml::to_string(&spec)?)?;
-        Ok(self.relative(&failed.folder.path().join(FINDING_SPEC)))
+        Ok(self.relative(&failed.directory.path().join(FINDING_SPEC)))
     }
 
     /// Writes a spec that repeats all faults of a round, and returns its path.
@@ -77,7 +77,7 @@ impl Launcher<'_> {
         failed: &CheckedRun,
         episodes: &[Episode],
     ) -> Result<()> {
-        let directory = failed.folder.path().join(EARLIER_EPISODES);
+        let directory = failed.directory.path().join(EARLIER_EPISODES);
         let scenarios = episodes.iter().flat_map(|episode| &episode.scenario);
         for (number, scenario) in scenarios.filter(|each| !each.is_empty()).enumerate() {
             let path = directory.join(format!("{number}.{}.yaml", scenario.name()));

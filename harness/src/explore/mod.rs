@@ -207,17 +207,9 @@ pub(crate) fn excluded_faults(names: &[String], spec: &TestSpec) -> Result<Vec<S
     Ok(names.iter().cloned().sorted().dedup().collect())
 }
 
-/// Runs or resumes the exploration in a directory that the caller has locked, and writes its reports.
+/// Runs or resumes the exploration in a directory that the caller has locked, and writes its reports. It also ends after the first round
+/// for which `is_done` holds.
 pub(crate) async fn search(
-    store: &Store,
-    binary: Option<PathBuf>,
-    session: &Session,
-) -> Result<(Summary, Document)> {
-    search_until(store, binary, session, &|_| false).await
-}
-
-/// Like [`search`], but also ends after the first round for which `is_done` holds.
-pub(crate) async fn search_until(
     store: &Store,
     binary: Option<PathBuf>,
     session: &Session,

@@ -449,7 +449,7 @@ impl Trials<'_> {
             episode.as_ref(),
             controls.has_fewest_injections,
         );
-        finding.run = self.launcher.relative(run.folder.path());
+        finding.run = self.launcher.relative(run.directory.path());
         finding.spec =
             self.launcher
                 .write_finding_specs(replay, &setup.spec, run, episode.as_ref(), rate)?;

@@ -161,7 +161,7 @@ impl<'a> Trials<'a> {
             // The machine has decided nothing about this change, so a later turn tries it again.
             Ok((run, _)) if machine_failure::hiding_violation(&run.results).is_some() => {
                 self.is_cut_short = true;
-                remove_data(run.folder.path())?;
+                remove_data(run.directory.path())?;
                 return Ok(Trial::Undecided);
             }
             Err(failure) if failure.machine_failure().is_some() => {
@@ -212,9 +212,9 @@ impl<'a> Trials<'a> {
             .iter()
             .filter(|episode| episode.abandoned.is_none());
         attempt.repetitions = completed.chain(&episode).count() as u32;
-        attempt.run = self.launcher.relative(run.folder.path());
+        attempt.run = self.launcher.relative(run.directory.path());
         if run.results.valid != Validity::Invalid {
-            remove_data(run.folder.path())?;
+            remove_data(run.directory.path())?;
             let is_exercised = attempt.repetitions >= wanted || replay.scenario.is_empty();
             let is_checked = outcome::undecided_check(&run.results).is_none();
             return Ok(if is_exercised && is_checked {

@@ -115,7 +115,7 @@ impl Violation {
         let (earlier, last) = suspects.split_at(suspects.len().saturating_sub(1));
         let replay = violation.replay(last);
         let mut finding = finding::describe(&replay, run, last.first(), false);
-        finding.run = launcher.relative(run.folder.path());
+        finding.run = launcher.relative(run.directory.path());
         finding.round.clone_from(&finding.run);
         finding.position = position;
         // Only a reduction shows which of the faults matter.

@@ -36,7 +36,7 @@ pub(crate) fn newest_parts(directories: &[PathBuf]) -> Result<(PartKind, Vec<Pat
             let (path, contents) = below?;
             let is_nested = parts.last().is_some_and(|(last, _)| path.starts_with(last));
             let kind = match contents {
-                Contents::Night => PartKind::SuiteRun,
+                Contents::SuiteRun => PartKind::SuiteRun,
                 Contents::Sweep => PartKind::Sweep,
                 _ if explore::Store::exists_at(&path) && !is_nested => PartKind::Exploration,
                 _ => continue,
@@ -72,7 +72,7 @@ fn enclosing_suite_run(directories: &[PathBuf]) -> Option<PathBuf> {
         .all_equal_value()
         .ok()??;
     let (path, contents) = run_store::walk(parent).next()?.ok()?;
-    (path == parent && matches!(contents, Contents::Night)).then_some(path)
+    (path == parent && matches!(contents, Contents::SuiteRun)).then_some(path)
 }
 
 const BUILD_ONCE: &str = "use the same build on all machines";

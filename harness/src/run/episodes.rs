@@ -74,7 +74,7 @@ pub(super) fn store(
 ) -> Result<()> {
     let episodes = explorer.episodes();
     if let Some(scenario) = explorer.repeated_scenario() {
-        stored.run.faults_asked = summary.planned as u32;
+        stored.run.scheduled_faults = summary.planned as u32;
         let file = Episodes {
             situations: scenario
                 .situations()

@@ -165,7 +165,7 @@ pub fn adopt_schedule(stored: &mut SavedSpec, summary: &nemesis::ExecutionSummar
     (spec.schedule, spec.nemesis) = (summary.replay.clone(), Vec::new());
     let plan = nemesis::FaultPlan::from_faults(0, spec.nodes, spec.time.0, &spec.schedule);
     stored.run.nemesis = plan.kinds().iter().map(ToString::to_string).collect();
-    stored.run.faults_asked = plan.faults.len() as u32;
+    stored.run.scheduled_faults = plan.faults.len() as u32;
     stored.run.unplanned_faults = super::record::unplanned_faults(&plan);
     stored.run.unavailable_faults.clear();
     stored.run.not_exercised.clear();

@@ -108,7 +108,7 @@ async fn run_phases(
     crash_points::save(&prepared, &directory).await;
     stored.run.data_bytes = data_bytes(&prepared).await;
     machine.inspect_hosts(&prepared).await;
-    stored.run.misunderstood = prepared.system.malformed_responses();
+    stored.run.malformed_responses = prepared.system.malformed_responses();
     stored.run.failed_helpers = prepared.system.failed_helpers();
     describe_machines(&prepared, &mut stored).await;
     // This destroys the cluster, so it comes after all other inspections.

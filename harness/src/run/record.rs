@@ -77,7 +77,7 @@ impl PreparedRun {
             unavailable_faults: self.unavailable_faults.clone(),
             not_exercised: Vec::from_iter(self.missing.iter().map(|why| format!("Fault {why}."))),
             expected_checks,
-            answers_within_s: self
+            startup_timeout_s: self
                 .system
                 .servers()
                 .map_or(0.0, |servers| servers.startup_timeout().as_secs_f64()),
@@ -86,7 +86,7 @@ impl PreparedRun {
                 .properties()
                 .slow_response_threshold
                 .as_secs_f64(),
-            faults_asked: self.plan.faults.len() as u32,
+            scheduled_faults: self.plan.faults.len() as u32,
             operations_floor: spec.min_ops,
             clients: spec.clients as u64,
             unprobed: self.probes.is_none(),

@@ -20,7 +20,7 @@ pub(crate) const CACHED_STATE: &str = "cached-state.txt";
 pub enum Contents {
     Run,
     /// One run of a suite.
-    Night,
+    SuiteRun,
     Sweep,
     Tuning,
     /// A comparison and its runs.
@@ -35,7 +35,7 @@ impl Contents {
             Some(Kind::Sweep) => Self::Sweep,
             Some(Kind::Tuning) => Self::Tuning,
             Some(Kind::Comparison) => Self::Comparison,
-            None if has("suite.json") => Self::Night,
+            None if has("suite.json") => Self::SuiteRun,
             None if has("compare.html") => Self::Comparison,
             None if has("spec.yaml") || (has("results.json") && has("history.jsonl")) => Self::Run,
             None => Self::Other,

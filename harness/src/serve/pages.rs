@@ -16,7 +16,7 @@ use axum::http::{StatusCode, header};
 use axum::response::{Html, IntoResponse, Redirect, Response};
 use axum::routing::{MethodRouter, get};
 use results::suite::overview::RECENT_SUITE_RUNS;
-use results::web::collections::{self, Collection, Entry, Kind};
+use results::web::collections::{self, Collection, Kind};
 use results::web::live::LiveState;
 use results::web::row::{Row, State as RunState};
 use results::web::{self, comparison, list, live, run, trend};
@@ -326,7 +326,7 @@ fn suite_runs_page(site: &Shared, Query(fields): Fields) -> PageResult {
 fn all_collections(site: &Shared, (): ()) -> PageResult {
     let found = site.scan()?;
     let ids = found.collections.iter();
-    let all = ids.map(|id| entry(site, id, collection(site, id, &found)));
+    let all = ids.map(|id| collection(site, id, &found));
     html_response(collections::list(all.collect()))
 }
 
@@ -338,22 +338,17 @@ fn one_collection(site: &Shared, Path(id): Path<String>) -> PageResult {
             missing("There is no such sweep, suite or exploration. It may have been removed.")
         })?;
     let one = collection(site, &id, &found);
-    html_response(match (&one.night, id.split().0) {
-        (None, _) | (_, "") => entry(site, &id, one).page(),
-        (Some(suite_run), suite) => web::suite_runs::one(
-            suite,
-            suite_run,
-            &findings(&site.store, &id),
-            one.report.is_some(),
-        ),
-    })
-}
-
-fn entry(site: &Shared, id: &Id, collection: Collection) -> Entry {
-    match site.store.exploration(id) {
-        Some(store) => Entry::exploration(collection, store.summary().ok().as_ref()),
-        None => Entry::new(collection),
-    }
+    html_response(
+        match (&site.suite_runs.one(&site.store, &id), id.split().0) {
+            (None, _) | (_, "") => one.page(),
+            (Some(suite_run), suite) => web::suite_runs::one(
+                suite,
+                suite_run,
+                &findings(&site.store, &id),
+                one.report.is_some(),
+            ),
+        },
+    )
 }
 
 fn collection(site: &Shared, id: &Id, found: &Listing) -> Collection {
@@ -364,7 +359,8 @@ fn collection(site: &Shared, id: &Id, found: &Listing) -> Collection {
     {
         Some(Contents::Sweep) => Kind::Sweep,
         Some(Contents::Tuning) => Kind::Tuning,
-        Some(Contents::Night) => Kind::Suite,
+        Some(Contents::SuiteRun) => Kind::Suite,
+        _ if store.exploration(id).is_some() => Kind::Exploration,
         _ => Kind::Comparison,
     };
     let mut reports = ["report.html", "compare.html"].into_iter();
@@ -381,19 +377,28 @@ fn collection(site: &Shared, id: &Id, found: &Listing) -> Collection {
     ];
     let newest = store.newest(id, &files);
     let time = newest.and_then(|time| jiff::Timestamp::try_from(time).ok());
-    Collection {
+    let runs = found.below(id).count();
+    let mut collection = Collection {
         id: id.to_string(),
         kind,
         report,
-        night: site.suite_runs.one(store, id),
+        verdict: None,
+        size: results::amounts::pluralize(runs, "run"),
         markdown: ["report.md", "summary.md", "compare.md"]
             .into_iter()
             .find(|name| store.metadata(id, name).is_some()),
-        runs: found.below(id).count(),
+        runs,
         changed: time.map_or("-".into(), |time| {
             time.strftime("%Y-%m-%d %H:%M:%S").to_string()
         }),
+    };
+    if let Some(summary) = site.suite_runs.one(store, id) {
+        collection.describe_suite_run(&summary);
     }
+    if let Some(Ok(summary)) = store.exploration(id).map(|store| store.summary()) {
+        collection.describe_exploration(&summary);
+    }
+    collection
 }
 
 /// Renders the report of an exploration from its records, because its `report.html` is stale until it has finished.

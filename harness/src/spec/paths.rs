@@ -1,7 +1,7 @@
 //! Resolves the paths that spec, suite and sweep files contain.
 //!
-//! A relative path is resolved against the directory of the file that contains it. Earlier releases used the current
-//! directory, so that is the fallback. Stored runs follow different rules: see [`super::repeat`].
+//! A relative path is resolved against the directory of the file that contains it, and then against the current
+//! directory. Stored runs follow different rules: see [`super::repeat`].
 
 use super::stored::SavedSpec;
 use super::{TestSpec, scenario};

@@ -253,7 +253,7 @@ impl Board {
         Document {
             title: self.name.clone(),
             heading: self.name.as_str().into(),
-            said: vec![Text::from(format!(
+            conclusions: vec![Text::from(format!(
                 "{found} of {} found at least once.",
                 pluralize(self.rows.len(), "known violation")
             ))],

@@ -87,7 +87,7 @@ pub async fn explore(
             && signature::read_rounds(&store)
                 .is_ok_and(|rounds| expected_violation(&rounds).is_some())
     };
-    let (summary, _) = explore::search_until(&store, binary, session, &is_done).await?;
+    let (summary, _) = explore::search(&store, binary, session, &is_done).await?;
     let mut statuses = record(suite_run, &store, &summary, run)?;
     let rounds = signature::read_rounds(&store)?;
     let undecided = rounds

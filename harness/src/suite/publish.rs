@@ -68,7 +68,12 @@ impl Copies {
 
 /// Writes the HTML and Markdown reports of a suite run.
 fn write_pages(suite_run: &SuiteRunDir, summary: &Summary, trends: &[Trend]) -> Result<Document> {
-    let mut rendered = suite::document(summary, Some(trends), &suite_run.findings()?, Links::Night);
+    let mut rendered = suite::document(
+        summary,
+        Some(trends),
+        &suite_run.findings()?,
+        Links::SuiteRun,
+    );
     rendered.facts = rendered
         .facts
         .with("directory", code(suite_run.path().display()));

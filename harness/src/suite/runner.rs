@@ -377,7 +377,7 @@ impl SuiteRunner<'_> {
         let results = &run_with_checks.results;
         run.ended = results.valid.into();
         run.reason = results.reason.clone();
-        run.trouble = results.run.machine_problems.iter().join("; ");
+        run.machine_problems = results.run.machine_problems.iter().join("; ");
         run.checks = invalid_checks(results).into_iter().collect();
         run.permitted_losses = results.permitted_losses();
         let declared = PermittedLosses::from_checks(&results.checks);
@@ -388,7 +388,7 @@ impl SuiteRunner<'_> {
         run.gates = test.expect.evaluate(results);
         run.repeat = run_with_checks.recorded.run.repeat.clone();
         // Neither path is canonicalized, so both start with the same run store prefix.
-        let path = run_with_checks.folder.path();
+        let path = run_with_checks.directory.path();
         let relative = path.strip_prefix(self.directory.path()).unwrap_or(path);
         run.run = relative.display().to_string();
         missed.or_else(|| Blame::for_inconclusive(results))

@@ -21,7 +21,7 @@ use strata::log::Segments;
 use strata::machine::{Machine, Message};
 use strata::offline::Point;
 use strata::shards::data_dir;
-use strata::store::open_shards_as;
+use strata::store;
 use strata::types::{ServerId, ShardId};
 use workloads::keys::TRANSFERS;
 
@@ -104,7 +104,7 @@ fn shards_at(objects: &dyn Objects, snapshot: u64) -> Vec<Machine> {
     };
     let layout = data_dir::read(disk.as_ref()).unwrap();
     let segments = Segments::with_size(1 << 20);
-    let opened = open_shards_as(ServerId(1), &layout, disk, segments, 0, policy, 1).unwrap();
+    let opened = store::open(ServerId(1), &layout, disk, segments, 0, policy, 1).unwrap();
     let shards = opened.load_shards().unwrap().shards;
     let machines = shards.into_iter().map(|shard| {
         let mut machine = shard.loaded.machine;

@@ -1,7 +1,6 @@
 //! Tests that what release 0.3.0 stored still opens, and that what it passed without judging no longer passes.
 
 use crate::disk::{UNKNOWN, VALID};
-use crate::earlier::assert_preserved;
 use crate::fixtures::{self, Project, of_054ccd3d};
 use crate::runs::cluster_permit;
 use crate::tools::has;
@@ -68,13 +67,7 @@ fn experiments_keep_their_trials_and_their_targets() {
 
 #[test]
 fn a_comparison_of_two_variants_is_reported_with_the_same_results() {
-    let directory = of_054ccd3d::COMPARISON_OF_VARIANTS;
-    let (before, after) = project().regenerate(
-        &format!("{directory}/compare.json"),
-        &format!("compare {directory} --resume"),
-        VALID,
-    );
-    assert_preserved(&before, &after, directory);
+    project().resume_comparison_of_variants(of_054ccd3d::COMPARISON_OF_VARIANTS);
 }
 
 /// Writes `./strata`, which stands in for the program of another release by reporting these sources.

@@ -1,7 +1,6 @@
 //! Tests that what release 54903f12 stored still opens, and that its wrong figures are corrected or marked.
 
 use crate::disk::VALID;
-use crate::earlier::assert_preserved;
 use crate::faults::can_inject;
 use crate::fixtures::{self, Project, of_54903f12};
 use crate::runs::cluster_permit;
@@ -28,13 +27,7 @@ fn a_dead_follower_is_no_longer_an_outage() {
 
 #[test]
 fn a_comparison_is_resumed_with_the_same_results() {
-    let directory = of_54903f12::COMPARISON;
-    let (before, after) = project().regenerate(
-        &format!("{directory}/compare.json"),
-        &format!("compare {directory} --resume"),
-        VALID,
-    );
-    assert_preserved(&before, &after, directory);
+    project().resume_comparison_of_variants(of_54903f12::COMPARISON);
 }
 
 #[test]

@@ -21,21 +21,15 @@ fn runs_keep_their_verdicts_and_metrics() {
 }
 
 #[test]
-fn campaigns_are_reported_with_the_same_results() {
-    let project = project();
-    for (command, directory, flags, file) in [
-        ("report", of_c75d68da::EXPLORATION, "", "results.json"),
-        (
-            "compare",
-            of_c75d68da::COMPARISON,
-            " --resume",
-            "compare.json",
-        ),
-    ] {
-        let command = format!("{command} {directory}{flags}");
-        let (before, after) = project.regenerate(&format!("{directory}/{file}"), &command, 0);
-        assert_preserved(&before, &after, directory);
-    }
+fn an_exploration_and_a_comparison_are_reported_with_the_same_results() {
+    let (project, directory) = (project(), of_c75d68da::EXPLORATION);
+    let (before, after) = project.regenerate(
+        &format!("{directory}/results.json"),
+        &format!("report {directory}"),
+        0,
+    );
+    assert_preserved(&before, &after, directory);
+    project.resume_comparison_of_variants(of_c75d68da::COMPARISON);
 }
 
 #[test]

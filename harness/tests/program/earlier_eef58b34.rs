@@ -165,10 +165,7 @@ fn a_sweep_is_reported_and_resumed_with_the_same_results() {
 
 #[test]
 fn a_comparison_is_resumed_with_the_same_results() {
-    let file = format!("{}/compare.json", of_eef58b34::COMPARISON);
-    let resume = format!("compare {} --resume", of_eef58b34::COMPARISON);
-    let (before, after) = project().regenerate(&file, &resume, 0);
-    assert_preserved(&before, &after, "comparison");
+    project().resume_comparison_of_variants(of_eef58b34::COMPARISON);
 }
 
 #[test]

@@ -198,7 +198,7 @@ fn numbers_are_accepted_as_people_write_them() {
         "test --rate 500/s --min-ops 1k --for 30s --set checkpoint.every=1_000",
         "test --system store.yaml --set entries=10k",
         "test --system store.yaml --set entries=1e5",
-        "tune --write-rate 2k/s --time 10m",
+        "tune --write-rate 2k/s --for 10m",
     ] {
         plan(&sandbox, line);
     }

@@ -276,8 +276,9 @@ fn stored_campaigns() {
     ] {
         let path = transcript.path("runs").join(suite).join("results.json");
         let summary = serde_json::from_slice(&fs::read(path).unwrap()).unwrap();
-        let printed = results::suite::document(&summary, None, &[], results::suite::Links::Night)
-            .terminal(false);
+        let printed =
+            results::suite::document(&summary, None, &[], results::suite::Links::SuiteRun)
+                .terminal(false);
         transcript.text += &format!("# runs/{suite}\n{printed}\n");
     }
     assert_snapshot!(transcript.text);

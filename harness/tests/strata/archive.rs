@@ -247,7 +247,7 @@ fn lose_with_hdfs(rounds: usize) {
         .unwrap()
         .open(false)
         .unwrap();
-    assert_eq!(objects.folders("kept").unwrap(), [""; 0]);
+    assert_eq!(objects.subdirectories("kept").unwrap(), [""; 0]);
     // Overwrite an object with one that is larger than the minimum block size.
     for byte in [1, 2] {
         objects.put("large", vec![byte; 3_000_000].into()).unwrap();

@@ -12,6 +12,7 @@ use strata::disk::RealDisk;
 use strata::log::Segments;
 use strata::machine::{Applied, Command};
 use strata::offline::{self, Point};
+use strata::shards::Layout;
 use strata::store::{self, Recovered, owner};
 use strata::types::{Entry, EntryKind, ServerId};
 
@@ -69,7 +70,16 @@ fn open(directory: &Path, server: u64) -> Recovered {
         mode: Mode::Levels,
         keep: RetentionPolicy::default(),
     };
-    let opened = store::open_as(ServerId(server), disk, segments, 0, policy, 2).unwrap();
+    let opened = store::open(
+        ServerId(server),
+        &Layout::default(),
+        disk,
+        segments,
+        0,
+        policy,
+        2,
+    )
+    .unwrap();
     opened.load().unwrap()
 }
 

@@ -20,18 +20,6 @@ named! {
 }
 
 impl Shape {
-    /// Returns the one-line description for `shakedown list`.
-    pub fn description(self) -> &'static str {
-        match self {
-            Shape::One => "one node is isolated from all others",
-            Shape::Halves => "two groups of about equal size cannot reach each other",
-            Shape::MajorityRing => "every node reaches a majority, but each a different one",
-            Shape::Bridge => "two groups are connected only through one node, which reaches all",
-            Shape::LeaderAlone => "the leader is isolated from all others",
-            Shape::OneWay => "one node can only send, or can only receive",
-        }
-    }
-
     /// Returns the minimum number of nodes for this shape.
     pub fn min_nodes(self) -> usize {
         match self {

@@ -2,11 +2,15 @@
 
 use super::points::ScriptedPoints;
 use super::{Flaw, State};
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use testbed::NodeId;
-use testbed::disk::{Activity, Disk, DiskFault, Flip, Freeze, Point, PointAction, TornWrite};
+use testbed::disk::{
+    Activity, Disk, DiskFault, ExternalLink, Filesystem, Flip, Freeze, Point, PointAction, Refusal,
+    TornWrite,
+};
 
 /// When a server writes data to its disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -79,7 +83,7 @@ impl Disk for FakeDisk {
         Ok(4096)
     }
 
-    fn activity(&self) -> testbed::Result<Option<Activity>> {
+    fn activity(&self) -> testbed::Result<Activity> {
         let state = self.state.lock().unwrap();
         let usage = state.flaws.iter().find_map(|fault| match *fault {
             Flaw::DiskUse(n1, _) if self.id.as_str() == "n1" => Some(n1),
@@ -92,7 +96,7 @@ impl Disk for FakeDisk {
             DiskUse::Setup => activity.setup_bytes = 4096,
             DiskUse::Load => activity.data_bytes = 4096,
         }
-        Ok(Some(activity))
+        Ok(activity)
     }
 
     fn tear(&self, tear: TornWrite) -> testbed::Result<(u64, u64)> {
@@ -175,5 +179,53 @@ impl Disk for FakeDisk {
         }
         state.servers.get_mut(&self.id).unwrap().is_corrupt = false;
         Ok(())
+    }
+
+    // A fake disk has no files, so the remaining methods have nothing to change or to report.
+
+    fn finish_setup(&self) -> testbed::Result<()> {
+        Ok(())
+    }
+
+    fn stop_writeback(&self) -> testbed::Result<()> {
+        Ok(())
+    }
+
+    fn points(&self) -> testbed::Result<BTreeMap<Point, u64>> {
+        Ok(BTreeMap::new())
+    }
+
+    fn set_filesystem(&self, _: Filesystem, _seed: u64) -> testbed::Result<()> {
+        Ok(())
+    }
+
+    fn add_syncs(&self, _: &[Point]) -> testbed::Result<()> {
+        Ok(())
+    }
+
+    fn skip_real_syncs(&self) {}
+
+    fn write_back_names(&self) -> testbed::Result<()> {
+        Ok(())
+    }
+
+    fn lost_operations(&self) -> testbed::Result<Vec<String>> {
+        Ok(Vec::new())
+    }
+
+    fn refusals(&self) -> testbed::Result<Vec<Refusal>> {
+        Ok(Vec::new())
+    }
+
+    fn external_links(&self) -> testbed::Result<Vec<ExternalLink>> {
+        Ok(Vec::new())
+    }
+
+    fn external_file(
+        &self,
+        _: Option<&testbed::Process>,
+        _: &[String],
+    ) -> testbed::Result<Option<String>> {
+        Ok(None)
     }
 }

@@ -93,7 +93,7 @@ impl Summary {
         exploration
             .known
             .iter_mut()
-            .for_each(KnownFinding::normalize);
+            .for_each(crate::migrate::known_finding);
         let (mut rounds, mut findings) = (Vec::new(), Vec::<Finding>::new());
         let mut sites = exploration.earlier.clone();
         let mut functions = FunctionCoverage::default();

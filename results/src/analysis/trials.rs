@@ -18,14 +18,14 @@ pub const SUFFICIENT_PAIRS: usize = 8;
 const NEGLIGIBLE: f64 = 0.05;
 
 /// Returns the seed of all trials of a round, which is short enough to type.
-pub fn seed(campaign: u64, round: u32) -> u64 {
-    Random::new(campaign ^ (u64::from(round) << 32)).next_u64() % 1_000_000_000
+pub fn seed(series_seed: u64, round: u32) -> u64 {
+    Random::new(series_seed ^ (u64::from(round) << 32)).next_u64() % 1_000_000_000
 }
 
 /// Returns the variants in the order in which a round runs them.
-pub fn order<T>(campaign: u64, round: u32, variants: impl IntoIterator<Item = T>) -> Vec<T> {
+pub fn order<T>(series_seed: u64, round: u32, variants: impl IntoIterator<Item = T>) -> Vec<T> {
     let mut variants = Vec::from_iter(variants);
-    Random::new(seed(campaign, round)).shuffle(&mut variants);
+    Random::new(seed(series_seed, round)).shuffle(&mut variants);
     variants
 }
 

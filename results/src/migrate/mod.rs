@@ -23,19 +23,20 @@ mod tuning;
 mod unnumbered;
 
 pub(crate) use blame::cause_of_failure;
-pub use definitions::Definitions;
+pub use definitions::{Definitions, comparable_series};
 pub use fault_kinds::requested_faults;
-pub(crate) use finding::kind_and_error;
+pub(crate) use finding::read_messages;
+pub use finding::{has_whole_cause, known_finding};
 pub use run::run;
 pub use spec::RENAMED_SPEC_FIELDS;
 pub(crate) use spec::spec_with_current_names;
 pub use sweep::without_calibration;
 
-use crate::records::campaign::Header;
 use crate::records::experiment::{Experiment, Kind, Store, Targets};
 use crate::records::format;
 use crate::records::recorded::Program;
 use crate::records::run_dir::{Error, Result};
+use crate::records::series::Header;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;

@@ -2,11 +2,11 @@
 
 use super::{EXPERIMENT, close, parse};
 use crate::analysis::experiment::BACKUP_INTERVAL;
-use crate::records::campaign::Header;
 use crate::records::experiment::{Experiment, Fault, Method, Metric, PREPARATION, Trial};
 use crate::records::lines::read_lines;
 use crate::records::measurement::Measurement;
 use crate::records::run_dir::{Result, read_document};
+use crate::records::series::Header;
 use checker::Validity;
 use serde::Deserialize;
 use serde_json::Value;

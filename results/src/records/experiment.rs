@@ -13,11 +13,11 @@ pub use fault::Fault;
 pub use sides::{LoadStep, Side, Timeline};
 pub use tune_plan::{BASELINE, Design, STATE_SIZE, SmallerState, TunePlan};
 
-use super::campaign::{Campaign, Header};
 use super::conclusion::{Item, Outcome, Subject};
 use super::measurement::Measurement;
 use super::recorded::Program;
 use super::run_interval::RunInterval;
+use super::series::{Header, SeriesDir};
 use checker::Validity;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -26,7 +26,7 @@ use std::path::{Path, PathBuf};
 /// The cell of a trial that only prepares others, such as the loading of a state.
 pub const PREPARATION: u32 = 0;
 
-pub type Store = Campaign<Experiment>;
+pub type Store = SeriesDir<Experiment>;
 
 impl Header for Experiment {
     const NAME: &'static str = "experiment";

@@ -3,9 +3,9 @@
 //!
 //! Phases, roles, points and actions are stored by their names, so a directory of a later release still opens.
 
-use super::campaign::{Campaign, Header};
 use super::known::{Cause, FailureRate, FindingHistory, KnownFinding, Observation, Occasion};
 use super::recorded::Program;
+use super::series::{Header, SeriesDir};
 use super::story::Story;
 use checker::Validity;
 use serde::{Deserialize, Serialize};
@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 /// The directory of an exploration.
-pub type Store = Campaign<Exploration>;
+pub type Store = SeriesDir<Exploration>;
 
 /// `explore.json`: the parameters that are fixed before the first round.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

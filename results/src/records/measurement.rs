@@ -1,4 +1,4 @@
-//! A value together with what it rests on, and the one rule by which it is checked against a target.
+//! A value together with what it rests on.
 //!
 //! A value that was not measured has no number, so it cannot be mistaken for 0 or for infinity.
 
@@ -66,23 +66,6 @@ impl From<Option<f64>> for Measurement {
 }
 
 impl Measurement {
-    /// Checks it against an upper limit.
-    pub fn against(self, limit: f64) -> TargetStatus {
-        match self {
-            Self::Measured(value) | Self::Predicted(value) | Self::AtMost(value)
-                if value <= limit =>
-            {
-                TargetStatus::Met
-            }
-            Self::Measured(value) | Self::Predicted(value) | Self::AtLeast(value)
-                if value > limit =>
-            {
-                TargetStatus::Missed
-            }
-            _ => TargetStatus::Undecided,
-        }
-    }
-
     /// Returns the value, the bound or the prediction, for display.
     pub fn value(self) -> Option<f64> {
         match self {
@@ -183,27 +166,7 @@ impl fmt::Display for MissingReason {
 #[cfg(test)]
 mod tests {
     use super::Measurement::*;
-    use super::TargetStatus::*;
     use super::*;
-
-    #[test]
-    fn only_what_is_known_decides_a_target() {
-        for (measurement, status) in [
-            (Measured(5.0), Met),
-            (Measured(5.1), Missed),
-            (Predicted(4.0), Met),
-            (Predicted(6.0), Missed),
-            (AtLeast(0.0), Undecided),
-            (AtLeast(5.0), Undecided),
-            (AtLeast(5.1), Missed),
-            (AtMost(5.0), Met),
-            (AtMost(6.0), Undecided),
-            (Measured(f64::NAN), Undecided),
-            (Missing(MissingReason::NoSample), Undecided),
-        ] {
-            assert_eq!(measurement.against(5.0), status, "{measurement:?}");
-        }
-    }
 
     #[test]
     fn a_missing_value_is_stored_with_its_reason() {

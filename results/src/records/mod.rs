@@ -2,7 +2,6 @@
 
 pub mod backups;
 pub(crate) mod bucket;
-pub mod campaign;
 pub mod conclusion;
 pub mod diagnosis;
 pub mod dir_lock;
@@ -18,6 +17,7 @@ pub mod reading;
 pub mod recorded;
 pub mod run_dir;
 pub mod run_interval;
+pub mod series;
 pub mod story;
 pub mod suite;
 

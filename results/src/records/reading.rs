@@ -54,12 +54,4 @@ impl Reading {
             (Reading::AtLeast(a), Reading::Exactly(b)) => a >= b,
         }
     }
-
-    /// Applies a function, such as a unit conversion, to the value or the bound.
-    pub fn map(self, convert: impl FnOnce(f64) -> f64) -> Self {
-        match self {
-            Reading::Exactly(value) => Reading::Exactly(convert(value)),
-            Reading::AtLeast(value) => Reading::AtLeast(convert(value)),
-        }
-    }
 }

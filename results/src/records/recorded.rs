@@ -150,16 +150,19 @@ pub struct Run {
     pub missing_logs: Vec<String>,
     /// Responses that clients could not parse. If there are any, the history is inconclusive.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub misunderstood: Vec<String>,
+    #[serde(rename = "misunderstood")]
+    pub malformed_responses: Vec<String>,
     /// Names of the checkers that were expected to check the run.
     pub expected_checks: Vec<String>,
     /// Number of faults in the schedule, which is 0 for a run without faults.
-    pub faults_asked: u32,
+    #[serde(rename = "faults_asked")]
+    pub scheduled_faults: u32,
     /// Minimum number of successful operations. With fewer, the verdict is unknown.
     pub operations_floor: u64,
     /// Maximum time in seconds from a server's start to its first response. It is 0 in older runs.
     #[serde(default)]
-    pub answers_within_s: f64,
+    #[serde(rename = "answers_within_s")]
+    pub startup_timeout_s: f64,
     /// Number of seconds after which a response counts as late. It is 0 in older runs.
     #[serde(default)]
     pub late_after_s: f64,
@@ -212,7 +215,8 @@ pub struct Marks {
     /// All faults were healed.
     pub all_healed: u64,
     /// The quiet period ended and the final reads started.
-    pub finale_start: u64,
+    #[serde(rename = "finale_start")]
+    pub final_reads_start: u64,
     pub end: u64,
 }
 
@@ -278,7 +282,7 @@ impl Marks {
             load_start: times().min().unwrap_or_default(),
             load_end,
             all_healed: end,
-            finale_start: end,
+            final_reads_start: end,
             end,
         }
     }
@@ -320,7 +324,7 @@ impl Recorded {
         for mark in [
             &mut marks.load_end,
             &mut marks.all_healed,
-            &mut marks.finale_start,
+            &mut marks.final_reads_start,
             &mut marks.end,
         ] {
             if *mark == 0 {

@@ -42,7 +42,7 @@ impl RunInterval {
         };
         let samples = whole.samples.iter().filter(|sample| sample.time < to);
         let mut run = whole.run.clone();
-        run.faults_asked = self.faults.map_or(0, |(first, last)| last + 1 - first);
+        run.scheduled_faults = self.faults.map_or(0, |(first, last)| last + 1 - first);
         Recorded {
             run,
             history: self.history(whole),
@@ -56,7 +56,7 @@ impl RunInterval {
                 load_start: from,
                 load_end: to,
                 all_healed: to,
-                finale_start: to,
+                final_reads_start: to,
                 end: to,
             },
             verdicts: whole.verdicts.clone(),
@@ -68,7 +68,7 @@ impl RunInterval {
     /// Returns the operations that were invoked in this interval, and the final reads. It keeps the events of all faults: without
     /// them, a read after the interval's last append would count as a final read, and hide what a fault then destroyed.
     fn history(&self, whole: &Recorded) -> History {
-        let final_reads = whole.marks.finale_start;
+        let final_reads = whole.marks.final_reads_start;
         let mut pending = HashSet::new();
         let events = whole.history.events.iter().filter(|event| {
             let is_invocation = event.phase == Phase::Invoke;

@@ -84,7 +84,7 @@ fn a_write_that_was_read_just_before_the_fault_that_destroyed_it_is_lost() {
 "#;
     let mut recorded = specimen::recorded();
     recorded.history = History::from_reader(history.as_bytes(), "test").unwrap();
-    recorded.marks.finale_start = 80;
+    recorded.marks.final_reads_start = 80;
     let before_fault = RunInterval {
         from: 0,
         to: 50,

@@ -33,7 +33,7 @@ pub fn repeated(short: &Recorded, times: u64) -> Recorded {
         method: short.method,
         ..Recorded::default()
     };
-    long.run.faults_asked = (u64::from(short.run.faults_asked) * times) as u32;
+    long.run.scheduled_faults = (u64::from(short.run.scheduled_faults) * times) as u32;
     long.history.header = short.history.header.clone();
     for n in 0..times {
         let time_offset = n * length;
@@ -79,7 +79,7 @@ pub fn repeated(short: &Recorded, times: u64) -> Recorded {
     for mark in [
         &mut long.marks.load_end,
         &mut long.marks.all_healed,
-        &mut long.marks.finale_start,
+        &mut long.marks.final_reads_start,
         &mut long.marks.end,
     ] {
         *mark += (times - 1) * length;

@@ -138,7 +138,7 @@ pub fn recorded() -> Recorded {
             load_start: 1_000 * MS,
             load_end: 60_000 * MS,
             all_healed: 60_200 * MS,
-            finale_start: 62_200 * MS,
+            final_reads_start: 62_200 * MS,
             end: 63_000 * MS,
         },
         write_probes: Vec::new(),
@@ -176,7 +176,7 @@ pub fn recorded() -> Recorded {
 fn run() -> Run {
     let pair = |name: &str, value: &str| (name.to_owned(), value.to_owned());
     Run {
-        answers_within_s: 15.0,
+        startup_timeout_s: 15.0,
         late_after_s: 0.25,
         name: "smoke".into(),
         seed: 7,
@@ -203,14 +203,14 @@ fn run() -> Run {
         ],
         data_bytes: Some(92 << 20),
         missing_logs: Vec::new(),
-        misunderstood: Vec::new(),
+        malformed_responses: Vec::new(),
         remarks: Vec::new(),
         not_exercised: vec![
             "Clocks: no fault moved a node's clock.".into(),
             "Disks: no write was torn, delayed or refused.".into(),
         ],
         expected_checks: vec!["linearizable".into(), "ledger".into()],
-        faults_asked: 5,
+        scheduled_faults: 5,
         operations_floor: 1_000,
         clients: 10,
         ..Run::default()

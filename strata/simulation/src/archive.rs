@@ -35,8 +35,8 @@ use strata::types::{Index, ServerId, ShardId};
 const FAIL_ONE_IN: u64 = 12;
 /// Merges log objects early, and one request at a time, so that a seed always fails at the same request.
 const MERGE_SETTINGS: MergeSettings = MergeSettings {
-    pieces: 4,
-    per_folder: 2,
+    chunks: 4,
+    per_directory: 2,
     at_once: 1,
 };
 
@@ -136,7 +136,7 @@ impl Archive {
         let disk = Arc::new(disk);
         let (policy, layout) = (Policy::default(), &self.layout);
         let segments = Segments::with_size(1 << 20);
-        let opened = store::open_shards_as(ServerId(1), layout, disk, segments, 1, policy, 1);
+        let opened = store::open(ServerId(1), layout, disk, segments, 1, policy, 1);
         let recovered = opened
             .and_then(store::Opened::load_shards)
             .map_err(|error| error.to_string())?;

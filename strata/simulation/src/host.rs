@@ -127,7 +127,7 @@ impl Host {
                 cluster: Some(ClusterId(seed.rotate_left(8) ^ id.0)),
                 election_ticks: ELECTION_TICKS,
                 heartbeat_ticks: 5,
-                patience_ticks: 15,
+                min_timeout_ticks: 15,
                 lease_ms: lease.then_some(LEASE_MS),
                 seed,
                 nonce: 0,
@@ -196,7 +196,7 @@ impl Host {
         let policy = Policy::default();
         let disk = Arc::new(self.disk.clone());
         let (id, layout) = (self.config.raft.id, &self.layout);
-        let opened = store::open_shards_as(id, layout, disk, self.segments, now_ms + 1, policy, 1)?;
+        let opened = store::open(id, layout, disk, self.segments, now_ms + 1, policy, 1)?;
         // Every second start loads the state lazily. So does a corrupt server, because an eager load would reject its
         // state.
         let later = self.incarnation.is_multiple_of(2) || self.is_corrupt();
@@ -401,12 +401,12 @@ impl Host {
             }
             Effect::ToShard { shard, input } => outcome.later.push((0, shard, *input)),
             Effect::Send { to, message } => outcome.send.push((to, message)),
-            Effect::Answer { ticket, result } => outcome.responses.push((ticket, result)),
+            Effect::Respond { ticket, result } => outcome.responses.push((ticket, result)),
             Effect::Peers { .. } => {}
             Effect::Refused { .. } => outcome.coverage.count("lineage-refused"),
             Effect::Archive(request) => outcome.archive.push((shard, *request)),
             Effect::Store(batch) => {
-                log.append_to(shard, batch.mark, &batch.entries, batch.hard_state, 0)?;
+                log.append(shard, batch.mark, &batch.entries, batch.hard_state, 0)?;
                 let last = batch.entries.last().map(|entry| (entry.index, entry.term));
                 if let Some((index, term)) = last.or(batch.mark) {
                     self.written[shard.index()] = EntryId { term, index };

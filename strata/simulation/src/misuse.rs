@@ -20,7 +20,7 @@ pub fn try_all(
 ) -> Result<(), Violation> {
     let expect_rejection = |what: &str, server: ServerId, copy: SimDisk| {
         let policy = Policy::default();
-        match store::open_shards_as(server, layout, Arc::new(copy), segments, 0, policy, 1) {
+        match store::open(server, layout, Arc::new(copy), segments, 0, policy, 1) {
             Err(StoreError::Log(log::LogError::Io { source, .. })) => {
                 Err(Violation(format!("{server} on a copy {what}: {source}")))
             }

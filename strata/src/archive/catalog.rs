@@ -37,7 +37,7 @@ pub fn clusters(objects: &dyn Objects) -> Result<Vec<(ClusterId, Manifest)>> {
 impl Catalog {
     pub fn read(objects: &dyn Objects) -> Result<Self> {
         let mut found = Self::default();
-        for directory in objects.folders("")? {
+        for directory in objects.subdirectories("")? {
             let Ok(cluster) = u64::from_str_radix(&directory, 16).map(ClusterId) else {
                 continue;
             };

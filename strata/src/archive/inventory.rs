@@ -15,7 +15,7 @@ pub struct Inventory {
     pub shard: Shard,
     pub manifest: Manifest,
     /// The unmerged chunks, which are the newer part of the log.
-    pub pieces: Vec<LogChunk>,
+    pub chunks: Vec<LogChunk>,
     /// The merged objects, which are the older part. Filled in by [`Inventory::list_merged`].
     pub joined: Vec<LogObject>,
     /// The errors of any manifests newer than `manifest`.
@@ -81,7 +81,7 @@ impl Inventory {
             cuts: chunks.iter().filter_map(LogChunk::cut).collect(),
             shard,
             manifest,
-            pieces: chunks,
+            chunks,
             joined: Vec::new(),
             damaged,
         })
@@ -102,14 +102,14 @@ impl Inventory {
     /// Excludes damaged objects and the checkpoints that depend on them.
     pub(super) fn leave_out(&mut self, is_damaged: impl Fn(&str) -> bool) {
         self.manifest.forget(&self.shard, &is_damaged);
-        self.pieces
+        self.chunks
             .retain(|chunk| !is_damaged(&self.shard.chunk(*chunk)));
         self.joined.retain(|object| !is_damaged(&object.name));
     }
 
     /// Returns all log objects in log order.
     pub(super) fn log(&self) -> Vec<LogObject> {
-        let chunks = self.pieces.iter().map(|chunk| self.shard.object(*chunk));
+        let chunks = self.chunks.iter().map(|chunk| self.shard.object(*chunk));
         let mut all: Vec<_> = self.joined.iter().cloned().chain(chunks).collect();
         all.sort();
         all
@@ -142,7 +142,7 @@ impl Inventory {
             .joined
             .iter()
             .map(|object| &object.span)
-            .chain(&self.pieces);
+            .chain(&self.chunks);
         let mut spans: Vec<_> = all.map(|chunk| (chunk.first, chunk.last)).collect();
         spans.sort_unstable();
         spans.dedup_by(|next, before| {

@@ -28,9 +28,9 @@ const MAX_MERGED_CHUNKS: usize = 1 << 15;
 #[derive(Clone, Copy, Debug)]
 pub struct MergeSettings {
     /// Number of chunks merged into one object, unless they are large. The same number of newest chunks stays unmerged.
-    pub pieces: usize,
+    pub chunks: usize,
     /// Maximum number of merged objects in one directory.
-    pub per_folder: usize,
+    pub per_directory: usize,
     /// Number of concurrent requests.
     pub at_once: usize,
 }
@@ -38,8 +38,8 @@ pub struct MergeSettings {
 impl Default for MergeSettings {
     fn default() -> Self {
         Self {
-            pieces: 256,
-            per_folder: 1_000,
+            chunks: 256,
+            per_directory: 1_000,
             at_once: MAX_CONCURRENT_FETCHES,
         }
     }
@@ -112,7 +112,7 @@ fn encode(chunks: &[(LogChunk, Entries)]) -> Bytes {
 
 /// Lists the directories of merged objects, oldest first.
 pub(super) fn directories(objects: &dyn Objects, shard: &Shard) -> Result<Vec<String>> {
-    let names = objects.folders(&shard.joined())?.into_iter();
+    let names = objects.subdirectories(&shard.joined())?.into_iter();
     let numbered = names.filter(|name| layout::number(name).is_some());
     Ok(numbered
         .map(|name| format!("{}/{name}", shard.joined()))
@@ -137,7 +137,7 @@ impl MergeSettings {
     ) -> Result<()> {
         let mergeable = chunks
             .len()
-            .saturating_sub(self.pieces)
+            .saturating_sub(self.chunks)
             .min(MAX_MERGED_CHUNKS);
         let mergeable = chunks[..mergeable]
             .iter()
@@ -146,7 +146,7 @@ impl MergeSettings {
         for (chunk, length) in mergeable {
             group.push(shard.object(*chunk));
             bytes += length;
-            if group.len() >= self.pieces || bytes >= PART_BYTES as u64 {
+            if group.len() >= self.chunks || bytes >= PART_BYTES as u64 {
                 self.merge_group(objects, shard, &group)?;
                 (group, bytes) = (Vec::new(), 0);
             }
@@ -170,7 +170,7 @@ impl MergeSettings {
             let all = run.iter().map(|(chunk, _)| *chunk).fold(run[0].0, span);
             let latest_ms = run.iter().map(|(_, chunk)| chunk.time_ms).fold(0, u64::max);
             let directory = match directories(objects, shard)?.pop() {
-                Some(newest) if objects.list(&newest)?.len() < self.per_folder => newest,
+                Some(newest) if objects.list(&newest)?.len() < self.per_directory => newest,
                 _ => format!("{}/{:020}", shard.joined(), all.first),
             };
             objects.put(

@@ -11,7 +11,7 @@ use std::sync::Arc;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Location {
     /// A local directory.
-    Folder(PathBuf),
+    Directory(PathBuf),
     S3(Bucket),
     WebHdfs(Address),
 }
@@ -26,7 +26,7 @@ impl Location {
         let Some((scheme, rest)) = url.split_once("://") else {
             return match url {
                 "" => Err(refused(format!("expected {URL_FORMS}"))),
-                dir => Ok(Location::Folder(dir.into())),
+                dir => Ok(Location::Directory(dir.into())),
             };
         };
         if rest.contains(['?', '#']) {
@@ -41,7 +41,7 @@ impl Location {
         }
         match scheme {
             "file" if authority.is_empty() && !path.is_empty() => {
-                Ok(Location::Folder(format!("/{path}").into()))
+                Ok(Location::Directory(format!("/{path}").into()))
             }
             "s3" => Bucket::from_environment(authority, &path, environment)
                 .map(Location::S3)
@@ -65,7 +65,7 @@ impl Location {
     /// Opens the storage without sending a request. If `create_dir` is set, a missing local directory is created.
     pub fn open(&self, create_dir: bool) -> Result<Arc<dyn Objects>> {
         Ok(match self {
-            Location::Folder(dir) => Arc::new(Remote::directory(dir, create_dir)?),
+            Location::Directory(dir) => Arc::new(Remote::directory(dir, create_dir)?),
             Location::S3(bucket) => Arc::new(Remote::bucket(bucket)?),
             Location::WebHdfs(address) => Arc::new(WebHdfs::new(address.clone())?),
         })
@@ -98,7 +98,7 @@ mod tests {
 
     #[test]
     fn a_url_names_a_directory_a_bucket_or_hdfs() {
-        let directory = |path: &str| Ok(Location::Folder(path.into()));
+        let directory = |path: &str| Ok(Location::Directory(path.into()));
         assert_eq!(parse("backup/a", &[]), directory("backup/a"));
         assert_eq!(parse("file:///var/backup", &[]), directory("/var/backup"));
         let Ok(Location::S3(bucket)) = parse("s3://cellar/strata/a/", &KEYS) else {

@@ -49,7 +49,7 @@ fn point_directory(name: &str) -> Result<String> {
 }
 
 pub fn names(objects: &dyn Objects) -> Result<Vec<String>> {
-    objects.folders(DIR)
+    objects.subdirectories(DIR)
 }
 
 fn ensure_exists(objects: &dyn Objects, name: &str) -> Result<()> {
@@ -97,7 +97,7 @@ pub(crate) fn save(
         }
         // Anything left behind is removed when the name is released.
         let _ = remove_all(objects, &format!("{directory}/{}", point.copy));
-        let _ = objects.remove_folder(&directory);
+        let _ = objects.remove_dir(&directory);
         Err(copied.err().unwrap_or_else(already_exists))
     })
 }
@@ -160,10 +160,10 @@ fn remove_all(objects: &dyn Objects, directory: &str) -> Result<()> {
         MAX_CONCURRENT_FETCHES,
         |listed| objects.remove(&format!("{directory}/{}", listed.name)),
     )?;
-    for inner in objects.folders(directory)? {
+    for inner in objects.subdirectories(directory)? {
         remove_all(objects, &format!("{directory}/{inner}"))?;
     }
-    objects.remove_folder(directory)
+    objects.remove_dir(directory)
 }
 
 impl NamedPoint {
@@ -244,8 +244,8 @@ impl Objects for Prefixed<'_> {
         self.0.list(&self.path(directory))
     }
 
-    fn folders(&self, directory: &str) -> Result<Vec<String>> {
-        self.0.folders(&self.path(directory))
+    fn subdirectories(&self, directory: &str) -> Result<Vec<String>> {
+        self.0.subdirectories(&self.path(directory))
     }
 
     fn remove(&self, name: &str) -> Result<()> {

@@ -23,11 +23,11 @@ pub trait Objects: Send + Sync {
     /// Lists the objects directly in a directory, sorted by name. A missing directory is empty.
     fn list(&self, directory: &str) -> Result<Vec<Listed>>;
     /// Lists the immediate subdirectories of a directory. An empty name means the root.
-    fn folders(&self, directory: &str) -> Result<Vec<String>>;
+    fn subdirectories(&self, directory: &str) -> Result<Vec<String>>;
     /// Removes an object, if there is one.
     fn remove(&self, name: &str) -> Result<()>;
     /// Removes an empty directory, on storage that has real directories.
-    fn remove_folder(&self, _directory: &str) -> Result<()> {
+    fn remove_dir(&self, _directory: &str) -> Result<()> {
         Ok(())
     }
     /// Removes the leftovers of writes that failed long ago.
@@ -158,7 +158,7 @@ impl Objects for MemoryObjects {
         Ok(found.collect())
     }
 
-    fn folders(&self, directory: &str) -> Result<Vec<String>> {
+    fn subdirectories(&self, directory: &str) -> Result<Vec<String>> {
         let state = self.0.lock();
         state.check_reachable(directory)?;
         let names = state.with_prefix(directory).map(|(name, _)| name);

@@ -252,7 +252,7 @@ impl Objects for Remote {
         ))
     }
 
-    fn remove_folder(&self, directory: &str) -> Result<()> {
+    fn remove_dir(&self, directory: &str) -> Result<()> {
         match self
             .root
             .as_ref()
@@ -288,7 +288,7 @@ impl Objects for Remote {
         Ok(found)
     }
 
-    fn folders(&self, directory: &str) -> Result<Vec<String>> {
+    fn subdirectories(&self, directory: &str) -> Result<Vec<String>> {
         let path = self.path(directory);
         let listed = self.store.list_with_delimiter(Some(&path));
         let listed = self.run(directory, listed)?;

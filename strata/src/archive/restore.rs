@@ -206,7 +206,7 @@ impl Source {
             None => return Err(ArchiveError::corrupt("manifest", "a chain without files")),
         };
         let begin = Some((tip.index, tip.term));
-        log.append_to(shard, begin, &[], None, 0)?;
+        log.append(shard, begin, &[], None, 0)?;
         let mut end = (tip.index, tip.term);
         let mut members = tip.members;
         let mut bytes = 0;
@@ -227,7 +227,7 @@ impl Source {
                         members = read_members(entry)?;
                     }
                 }
-                log.append_to(shard, None, &chunk.entries, None, chunk.time_ms)?;
+                log.append(shard, None, &chunk.entries, None, chunk.time_ms)?;
             }
         }
         let members = restored_membership(members, target.voters.as_ref());
@@ -243,7 +243,7 @@ impl Source {
             vote: None,
             commit: index,
         };
-        log.append_to(shard, None, &[last], Some(state), crate::server::now_ms())?;
+        log.append(shard, None, &[last], Some(state), crate::server::now_ms())?;
         // The lineage must differ from that of another cluster at the same index, and from a restore with other
         // members.
         let members_hash = xxhash_rust::xxh3::xxh3_64(&members.encode());
@@ -264,7 +264,7 @@ impl Source {
 
     /// Writes the checkpoint files and then the manifest, which completes the directory. Returns the files' total size.
     fn fetch_files(&self, objects: &dyn Objects, into: &dyn Disk, lineage: Lineage) -> Result<u64> {
-        into.create_folder(checkpoint::DIR)
+        into.create_dir(checkpoint::DIR)
             .map_err(io_error(checkpoint::DIR))?;
         let mut files = Vec::new();
         let mut jobs = Vec::new();
@@ -299,7 +299,7 @@ impl Source {
             });
             Ok::<_, ArchiveError>(written.map_err(io_error(&file.name))?)
         })?;
-        into.sync_folder(checkpoint::DIR)
+        into.sync_dir(checkpoint::DIR)
             .map_err(io_error(checkpoint::DIR))?;
         let mut manifest = checkpoint::Manifest::read(into)?;
         manifest.lineage = lineage;

@@ -54,7 +54,7 @@ pub fn sweep(
         if !retained.is_empty() {
             break;
         }
-        objects.remove_folder(&directory)?;
+        objects.remove_dir(&directory)?;
     }
     for number in super::manifest::numbers(objects, shard)? {
         if number + RETAINED_MANIFESTS <= manifest.number {

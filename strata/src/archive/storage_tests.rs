@@ -21,7 +21,7 @@ fn assert_conforms(objects: &dyn Objects) {
         listed.map(|Listed { name, bytes }| (name, bytes)).collect()
     };
     assert_eq!(names("a/log"), []);
-    assert_eq!(objects.folders("").unwrap(), [""; 0]);
+    assert_eq!(objects.subdirectories("").unwrap(), [""; 0]);
     assert!(objects.create("a/manifest/1", "one".into()).unwrap());
     assert!(!objects.create("a/manifest/1", "another".into()).unwrap());
     assert_eq!(&objects.read("a/manifest/1").unwrap()[..], b"one");
@@ -32,7 +32,7 @@ fn assert_conforms(objects: &dyn Objects) {
     assert_eq!(&objects.read("a/log/2.x").unwrap()[..], b"second");
     assert_eq!(names("a/log"), [("10.x".into(), 0), ("2.x".into(), 6)]);
     assert_eq!(names("a"), []);
-    let directories = objects.folders("").unwrap();
+    let directories = objects.subdirectories("").unwrap();
     assert!(
         directories.contains(&"a".into()) && directories.contains(&"b".into()),
         "{directories:?}"

@@ -16,6 +16,7 @@ use crate::offline::Point;
 use crate::raft;
 use crate::replica::tests::{config, run_step};
 use crate::replica::{ArchiveTrigger, Config, Effect, Input, Replica, Retention};
+use crate::shards::Layout;
 use crate::store;
 use crate::types::{ClusterId, ServerId};
 use std::sync::Arc;
@@ -133,7 +134,15 @@ fn restore_replica(
     };
     let segments = Segments::with_size(1 << 20);
     // Use a higher boot number than any of the lost servers.
-    let opened = store::open_as(ServerId(1), disk, segments, 1_000, policy, 1);
+    let opened = store::open(
+        ServerId(1),
+        &Layout::default(),
+        disk,
+        segments,
+        1_000,
+        policy,
+        1,
+    );
     let recovered = opened
         .and_then(store::Opened::load)
         .map_err(|error| error.to_string())?;

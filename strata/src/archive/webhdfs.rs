@@ -504,7 +504,7 @@ impl Objects for WebHdfs {
         self.requests.wait(self.transfer(open, None))
     }
 
-    fn remove_folder(&self, directory: &str) -> Result<()> {
+    fn remove_dir(&self, directory: &str) -> Result<()> {
         if self.requests.wait(self.statuses(directory))?.is_empty() {
             self.remove(directory)
         } else {
@@ -536,7 +536,7 @@ impl Objects for WebHdfs {
             .collect())
     }
 
-    fn folders(&self, directory: &str) -> Result<Vec<String>> {
+    fn subdirectories(&self, directory: &str) -> Result<Vec<String>> {
         let found = self.requests.wait(self.statuses(directory))?.into_iter();
         let directories = found.filter(|status| status.kind == "DIRECTORY");
         Ok(directories.map(|status| status.path_suffix).collect())

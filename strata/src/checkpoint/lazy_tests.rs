@@ -268,7 +268,7 @@ fn a_corrupt_part_makes_the_state_unusable() {
         level: 0,
         base: 409,
     };
-    let refused = reopened.write(&meta, &captured, plan, 0).unwrap_err();
+    let refused = reopened.write(&meta, &captured, plan, 0, None).unwrap_err();
     assert!(
         matches!(refused, CheckpointError::Refused { .. }),
         "{refused}"

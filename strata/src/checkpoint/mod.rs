@@ -76,7 +76,6 @@ type Result<T> = std::result::Result<T, CheckpointError>;
 /// The captured data from which a checkpoint is written.
 #[derive(Clone, Debug)]
 pub struct Captured {
-    pub applied: Index,
     pub root: StateChecksum,
     pub source: Source,
 }
@@ -93,7 +92,6 @@ impl Captured {
     /// Wraps a capture of the whole state.
     pub fn state(capture: Capture) -> Self {
         Self {
-            applied: capture.applied,
             root: StateChecksum(capture.pages.sum()),
             source: Source::State(Box::new(capture)),
         }
@@ -167,7 +165,7 @@ impl Checkpoints {
     ) -> Result<Vec<Self>> {
         let mut all = Vec::new();
         for disk in disks {
-            disk.create_folder(DIR).map_err(io_error(DIR))?;
+            disk.create_dir(DIR).map_err(io_error(DIR))?;
             let manifest = Manifest::read_or_begin(disk.as_ref())?;
             all.push((disk, manifest));
         }
@@ -187,7 +185,7 @@ impl Checkpoints {
 
     /// Prepares an unused directory for a new lineage.
     pub fn begin(disk: Arc<dyn Disk>, lineage: Lineage, policy: Policy) -> Result<Self> {
-        disk.create_folder(DIR).map_err(io_error(DIR))?;
+        disk.create_dir(DIR).map_err(io_error(DIR))?;
         let mut manifest = Manifest::read(disk.as_ref())?;
         manifest.lineage = lineage;
         Ok(Self::with_manifest(disk, manifest, policy))
@@ -276,17 +274,6 @@ impl Checkpoints {
         captured: &Captured,
         plan: Plan,
         time_ms: u64,
-    ) -> Result<Option<FileRef>> {
-        self.write_at(meta, captured, plan, time_ms, None)
-    }
-
-    /// Like [`Self::write`], throttled by `rate_limit`.
-    pub(crate) fn write_at(
-        &mut self,
-        meta: &SnapshotMeta,
-        captured: &Captured,
-        plan: Plan,
-        time_ms: u64,
         rate_limit: Option<&RateLimit>,
     ) -> Result<Option<FileRef>> {
         if self.newest().index >= meta.index {
@@ -335,7 +322,7 @@ impl Checkpoints {
         if file.proved.is_some() {
             file::read_back(disk, &file.name, pages, rate_limit)?;
         }
-        disk.sync_folder(DIR).map_err(io_error(DIR))?;
+        disk.sync_dir(DIR).map_err(io_error(DIR))?;
         Ok(file)
     }
 

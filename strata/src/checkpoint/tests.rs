@@ -64,7 +64,7 @@ pub fn write(checkpoints: &mut Checkpoints, machine: &mut Machine) -> Result<()>
     );
     let captured = Captured::state(machine.capture());
     machine.mark_captured();
-    checkpoints.write(&meta(machine.applied()), &captured, plan, 0)?;
+    checkpoints.write(&meta(machine.applied()), &captured, plan, 0, None)?;
     Ok(())
 }
 
@@ -213,11 +213,12 @@ fn pages_that_cannot_be_the_increment_are_not_written() {
         base: 400,
     };
     let all = Captured {
-        applied: 401,
         root: StateChecksum(machine.counters().sum),
         source: Source::Changed(machine.capture_changed(0)),
     };
-    let error = checkpoints.write(&meta(401), &all, plan, 0).unwrap_err();
+    let error = checkpoints
+        .write(&meta(401), &all, plan, 0, None)
+        .unwrap_err();
     assert!(error.to_string().contains("was last changed at"), "{error}");
     let missing_base = Plan {
         level: 0,
@@ -225,7 +226,7 @@ fn pages_that_cannot_be_the_increment_are_not_written() {
     };
     let captured = Captured::state(machine.capture());
     let error = checkpoints
-        .write(&meta(401), &captured, missing_base, 0)
+        .write(&meta(401), &captured, missing_base, 0, None)
         .unwrap_err();
     assert!(error.to_string().contains("no state at 390"), "{error}");
 }

@@ -61,7 +61,7 @@ pub fn replace(disk: &dyn Disk, name: &str, line: &str, synced: bool) -> io::Res
         file.sync()?;
     }
     disk.rename(&temp_name, name)?;
-    disk.sync_folder("")
+    disk.sync_dir("")
 }
 
 /// Returns the line followed by its checksum.

@@ -22,16 +22,16 @@ use std::io;
 pub trait Disk: Send + Sync {
     /// Returns the sorted names of the files directly in `directory`. An empty `directory` means the data directory itself.
     fn list(&self, directory: &str) -> io::Result<Vec<String>>;
-    /// Creates a file, or empties it when it exists. Its name is durable after [`Disk::sync_folder`].
+    /// Creates a file, or empties it when it exists. Its name is durable after [`Disk::sync_dir`].
     fn create(&self, name: &str) -> io::Result<Box<dyn DiskFile>>;
     fn open(&self, name: &str) -> io::Result<Box<dyn DiskFile>>;
-    /// Replaces `to` atomically. Durable after [`Disk::sync_folder`].
+    /// Replaces `to` atomically. Durable after [`Disk::sync_dir`].
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
     fn remove(&self, name: &str) -> io::Result<()>;
     /// Makes creations, renames and removals in this directory durable.
-    fn sync_folder(&self, directory: &str) -> io::Result<()>;
+    fn sync_dir(&self, directory: &str) -> io::Result<()>;
     /// Creates a directory.
-    fn create_folder(&self, directory: &str) -> io::Result<()>;
+    fn create_dir(&self, directory: &str) -> io::Result<()>;
 }
 
 /// Converts a `NotFound` error to `None`.

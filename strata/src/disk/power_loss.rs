@@ -82,12 +82,12 @@ impl Disk for PowerLossDisk {
         self.real.remove(name)
     }
 
-    fn sync_folder(&self, directory: &str) -> io::Result<()> {
-        self.real.sync_folder(directory)
+    fn sync_dir(&self, directory: &str) -> io::Result<()> {
+        self.real.sync_dir(directory)
     }
 
-    fn create_folder(&self, directory: &str) -> io::Result<()> {
-        self.real.create_folder(directory)
+    fn create_dir(&self, directory: &str) -> io::Result<()> {
+        self.real.create_dir(directory)
     }
 }
 

@@ -113,11 +113,11 @@ impl Disk for RealDisk {
         fs::remove_file(self.path(name))
     }
 
-    fn sync_folder(&self, directory: &str) -> io::Result<()> {
+    fn sync_dir(&self, directory: &str) -> io::Result<()> {
         sync(&self.path(directory))
     }
 
-    fn create_folder(&self, directory: &str) -> io::Result<()> {
+    fn create_dir(&self, directory: &str) -> io::Result<()> {
         fs::create_dir_all(self.path(directory))?;
         sync(&self.root)
     }

@@ -225,7 +225,7 @@ impl Disk for SimDisk {
         Ok(())
     }
 
-    fn sync_folder(&self, directory: &str) -> io::Result<()> {
+    fn sync_dir(&self, directory: &str) -> io::Result<()> {
         let mut state = self.step()?;
         let changes = std::mem::take(&mut state.pending_names);
         for change in changes {
@@ -239,7 +239,7 @@ impl Disk for SimDisk {
         Ok(())
     }
 
-    fn create_folder(&self, _directory: &str) -> io::Result<()> {
+    fn create_dir(&self, _directory: &str) -> io::Result<()> {
         Ok(())
     }
 }
@@ -355,7 +355,7 @@ mod tests {
             let mut file = disk.create("a").unwrap();
             file.write_at(0, b"kept").unwrap();
             file.sync().unwrap();
-            disk.sync_folder("").unwrap();
+            disk.sync_dir("").unwrap();
             file.write_at(4, b"gone?").unwrap();
             disk.crash(&mut CrashRng::seed_from_u64(seed));
             let file = disk.open("a").unwrap();
@@ -376,7 +376,7 @@ mod tests {
             let disk = SimDisk::new();
             disk.create("old").unwrap().sync().unwrap();
             disk.create("tmp").unwrap().sync().unwrap();
-            disk.sync_folder("").unwrap();
+            disk.sync_dir("").unwrap();
             disk.rename("tmp", "old").unwrap();
             disk.crash(&mut CrashRng::seed_from_u64(seed));
             let names = disk.list("").unwrap();
@@ -390,7 +390,7 @@ mod tests {
         let mut file = disk.create("a").unwrap();
         file.write_at(0, b"kept").unwrap();
         file.sync().unwrap();
-        disk.sync_folder("").unwrap();
+        disk.sync_dir("").unwrap();
         file.write_at(4, b"gone").unwrap();
         disk.crash_at(Some(disk.steps() + 1));
         assert!(file.sync().is_err());

@@ -14,8 +14,8 @@ pub struct Subdirectory<D> {
 impl Subdirectory<Arc<dyn Disk>> {
     /// Opens a subdirectory, creating it if necessary.
     pub fn open(disk: Arc<dyn Disk>, directory: &str) -> io::Result<Self> {
-        disk.create_folder(directory)?;
-        disk.sync_folder("")?;
+        disk.create_dir(directory)?;
+        disk.sync_dir("")?;
         Ok(Self::new(disk, directory))
     }
 }
@@ -59,12 +59,12 @@ impl<'d, D: Deref<Target = dyn Disk + 'd> + Send + Sync> Disk for Subdirectory<D
         self.disk.remove(&self.path(name))
     }
 
-    fn sync_folder(&self, directory: &str) -> io::Result<()> {
-        self.disk.sync_folder(&self.path(directory))
+    fn sync_dir(&self, directory: &str) -> io::Result<()> {
+        self.disk.sync_dir(&self.path(directory))
     }
 
-    fn create_folder(&self, directory: &str) -> io::Result<()> {
-        self.disk.create_folder(&self.path(directory))
+    fn create_dir(&self, directory: &str) -> io::Result<()> {
+        self.disk.create_dir(&self.path(directory))
     }
 }
 

@@ -17,7 +17,7 @@ mod replay;
 mod segment;
 
 pub use reach::NAME as REACH;
-pub use replay::{Replayed, SegmentInfo, inspect, replay, replay_shards};
+pub use replay::{Replayed, SegmentInfo, inspect, replay};
 
 use crate::bugs::Bug;
 use crate::disk::{Disk, found};
@@ -129,28 +129,18 @@ struct Stream {
 }
 
 impl DeltaLog {
-    /// Opens or creates the log of a data directory and returns its contents.
-    pub fn open(
-        disk: Arc<dyn Disk>,
-        segments: Segments,
-        threads: usize,
-    ) -> Result<(Self, Replayed), LogError> {
-        let (log, mut replayed) = Self::open_shards(disk, segments, 1, threads)?;
-        Ok((log, replayed.swap_remove(0)))
-    }
-
-    /// Like [`DeltaLog::open`], for several shards. Returns the contents of each.
-    pub(crate) fn open_shards(
+    /// Opens or creates the log of a data directory, and returns the contents of each shard.
+    pub(crate) fn open(
         disk: Arc<dyn Disk>,
         segments: Segments,
         shards: usize,
         threads: usize,
     ) -> Result<(Self, Vec<Replayed>), LogError> {
         for directory in [DIR, ARCHIVE] {
-            disk.create_folder(directory)
+            disk.create_dir(directory)
                 .map_err(LogError::in_file(directory))?;
         }
-        let mut replayed = replay::replay_shards(disk.as_ref(), &[DIR], shards, threads)?;
+        let mut replayed = replay::replay(disk.as_ref(), &[DIR], shards, threads)?;
         if let Some(lost) = replayed[0].lost.take() {
             return Err(lost);
         }
@@ -187,20 +177,9 @@ impl DeltaLog {
         Ok((log, replayed))
     }
 
-    /// Appends a batch: first the mark, which restarts the log after an installed snapshot, then the entries, then the
+    /// Appends a batch to a shard: first the mark, which restarts the log after an installed snapshot, then the entries, then the
     /// hard state. The batch is durable after [`DeltaLog::sync`].
     pub fn append(
-        &mut self,
-        mark: Option<(Index, Term)>,
-        entries: &[Entry],
-        hard_state: Option<HardState>,
-        time_ms: u64,
-    ) -> Result<(), LogError> {
-        self.append_to(ShardId::default(), mark, entries, hard_state, time_ms)
-    }
-
-    /// Like [`DeltaLog::append`], for the given shard.
-    pub fn append_to(
         &mut self,
         shard: ShardId,
         mark: Option<(Index, Term)>,
@@ -335,11 +314,11 @@ impl DeltaLog {
         }
         if !outdated.is_empty() || (changed && self.segments.archive) {
             self.disk
-                .sync_folder(ARCHIVE)
+                .sync_dir(ARCHIVE)
                 .map_err(LogError::in_file(ARCHIVE))?;
         }
         if changed {
-            self.disk.sync_folder(DIR).map_err(LogError::in_file(DIR))?;
+            self.disk.sync_dir(DIR).map_err(LogError::in_file(DIR))?;
         }
         Ok(())
     }
@@ -459,7 +438,7 @@ fn rewrite_unsynced_tail(disk: &dyn Disk, replayed: &Replayed) -> Result<(), Log
         }
     }
     file.sync().map_err(failed)?;
-    disk.sync_folder(DIR).map_err(failed)
+    disk.sync_dir(DIR).map_err(failed)
 }
 
 /// Returns whether there are no segments, other than ones whose creation was interrupted by a crash. Every start

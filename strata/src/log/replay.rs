@@ -79,8 +79,6 @@ pub struct SegmentInfo {
     pub name: String,
     pub bytes: u64,
     pub records: u64,
-    /// The lowest and highest entry index of the first shard, if it has entries here.
-    pub entries: Option<(Index, Index)>,
     /// The lowest and highest entry index of each shard that has entries here.
     pub of_shards: BTreeMap<ShardId, (Index, Index)>,
     /// The cluster ID in the segment's newest membership entry that has one.
@@ -114,14 +112,9 @@ fn files(disk: &dyn Disk, directories: &[&str]) -> Result<Vec<File>, LogError> {
     Ok(files)
 }
 
-/// Replays a single-shard log from these directories.
-pub fn replay(disk: &dyn Disk, directories: &[&str], threads: usize) -> Result<Replayed, LogError> {
-    replay_shards(disk, directories, 1, threads).map(|mut shards| shards.swap_remove(0))
-}
-
 /// Replays the log in these directories and returns each shard's contents. Information about the log as a whole is
 /// returned with the first shard.
-pub fn replay_shards(
+pub fn replay(
     disk: &dyn Disk,
     directories: &[&str],
     shards: usize,
@@ -241,7 +234,6 @@ pub fn inspect(disk: &dyn Disk, directory: &str) -> Result<Vec<SegmentInfo>, Log
             name: file.name.clone(),
             bytes: decoded.len as u64,
             records,
-            entries: entries.get(&ShardId::default()).copied(),
             of_shards: entries,
             torn_bytes,
         });

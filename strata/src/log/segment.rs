@@ -38,7 +38,7 @@ impl Segment {
         // The header and the directory entry are made durable before anything else is written, so a segment with
         // records but no header is corrupt rather than torn.
         file.sync().map_err(failed)?;
-        disk.sync_folder(DIR).map_err(failed)?;
+        disk.sync_dir(DIR).map_err(failed)?;
         let len = header.len() as u64;
         Ok(Self {
             number,

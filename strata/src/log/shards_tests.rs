@@ -9,13 +9,13 @@ const SHARDS: u16 = 3;
 
 fn open(disk: &SimDisk) -> (DeltaLog, Vec<Replayed>) {
     let disk = Arc::new(disk.clone());
-    DeltaLog::open_shards(disk, Segments::with_size(512), SHARDS.into(), 2).unwrap()
+    DeltaLog::open(disk, Segments::with_size(512), SHARDS.into(), 2).unwrap()
 }
 
 fn append(log: &mut DeltaLog, shard: u16, index: Index) -> Result<(), LogError> {
     // Each shard uses a different term, so that its entries are recognizable.
     let term = Term::from(shard) + 1;
-    log.append_to(ShardId(shard), None, &[entry(index, term)], state(term), 0)
+    log.append(ShardId(shard), None, &[entry(index, term)], state(term), 0)
 }
 
 fn expect(replayed: &[Replayed], shard: u16, indices: impl Iterator<Item = Index>) {
@@ -95,8 +95,7 @@ fn a_crash_at_any_step_loses_nothing_that_was_synced_of_any_shard() {
         let mut synced = 0;
         let mut run = || -> Result<(), LogError> {
             let shared = Arc::new(disk.clone());
-            let (mut log, _) =
-                DeltaLog::open_shards(shared, Segments::with_size(400), SHARDS.into(), 1)?;
+            let (mut log, _) = DeltaLog::open(shared, Segments::with_size(400), SHARDS.into(), 1)?;
             for index in 1..=5 {
                 for shard in 0..SHARDS {
                     append(&mut log, shard, index)?;
@@ -134,7 +133,7 @@ fn a_log_with_more_shards_than_are_expected_is_refused() {
     let (mut log, _) = open(&disk);
     append(&mut log, 2, 1).unwrap();
     log.sync().unwrap();
-    let error = DeltaLog::open(Arc::new(disk.clone()), Segments::with_size(512), 1).err();
+    let error = DeltaLog::open(Arc::new(disk.clone()), Segments::with_size(512), 1, 1).err();
     let error = error.expect("the log has three shards").to_string();
     assert!(
         error.contains("it has records of shard 1, but the shard count is 1"),

@@ -21,8 +21,17 @@ pub fn state(term: Term) -> Option<HardState> {
     })
 }
 
+fn open_single_shard(
+    disk: Arc<dyn Disk>,
+    segments: Segments,
+    threads: usize,
+) -> Result<(DeltaLog, Replayed), LogError> {
+    let (log, mut shards) = DeltaLog::open(disk, segments, 1, threads)?;
+    Ok((log, shards.remove(0)))
+}
+
 fn open(disk: &SimDisk) -> (DeltaLog, Replayed) {
-    DeltaLog::open(Arc::new(disk.clone()), Segments::with_size(512), 2).unwrap()
+    open_single_shard(Arc::new(disk.clone()), Segments::with_size(512), 2).unwrap()
 }
 
 #[test]
@@ -30,7 +39,8 @@ fn synced_entries_are_replayed_across_segments() {
     let disk = SimDisk::new();
     let (mut log, _) = open(&disk);
     for index in 1..=50 {
-        log.append(None, &[entry(index, 1)], state(1), 0).unwrap();
+        log.append(ShardId(0), None, &[entry(index, 1)], state(1), 0)
+            .unwrap();
         log.sync().unwrap();
     }
     assert!(log.count() > 5);
@@ -46,9 +56,16 @@ fn synced_entries_are_replayed_across_segments() {
 fn a_replaced_suffix_stays_replaced() {
     let disk = SimDisk::new();
     let (mut log, _) = open(&disk);
-    log.append(None, &[entry(1, 1), entry(2, 1), entry(3, 1)], state(1), 0)
+    log.append(
+        ShardId(0),
+        None,
+        &[entry(1, 1), entry(2, 1), entry(3, 1)],
+        state(1),
+        0,
+    )
+    .unwrap();
+    log.append(ShardId(0), None, &[entry(2, 2)], state(2), 0)
         .unwrap();
-    log.append(None, &[entry(2, 2)], state(2), 0).unwrap();
     log.sync().unwrap();
     for _ in 0..3 {
         let (_, replayed) = open(&disk);
@@ -60,9 +77,9 @@ fn a_replaced_suffix_stays_replaced() {
 fn a_mark_restarts_the_log() {
     let disk = SimDisk::new();
     let (mut log, _) = open(&disk);
-    log.append(None, &[entry(1, 1), entry(2, 1)], state(1), 0)
+    log.append(ShardId(0), None, &[entry(1, 1), entry(2, 1)], state(1), 0)
         .unwrap();
-    log.append(Some((100, 3)), &[entry(101, 3)], state(3), 0)
+    log.append(ShardId(0), Some((100, 3)), &[entry(101, 3)], state(3), 0)
         .unwrap();
     log.sync().unwrap();
     let (_, replayed) = open(&disk);
@@ -77,7 +94,8 @@ fn a_removed_beginning_leaves_the_rest_readable() {
     let disk = SimDisk::new();
     let (mut log, _) = open(&disk);
     for index in 1..=60 {
-        log.append(None, &[entry(index, 1)], state(1), 0).unwrap();
+        log.append(ShardId(0), None, &[entry(index, 1)], state(1), 0)
+            .unwrap();
     }
     log.sync().unwrap();
     log.remove_before(40, 0).unwrap();
@@ -93,9 +111,10 @@ fn a_crash_at_any_step_loses_nothing_that_was_synced() {
     let script = |disk: &SimDisk| -> Index {
         let mut synced = 0;
         let mut run = || -> Result<(), LogError> {
-            let (mut log, _) = DeltaLog::open(Arc::new(disk.clone()), Segments::with_size(300), 1)?;
+            let (mut log, _) =
+                open_single_shard(Arc::new(disk.clone()), Segments::with_size(300), 1)?;
             for index in 1..=12 {
-                log.append(None, &[entry(index, 1)], state(1), 0)?;
+                log.append(ShardId(0), None, &[entry(index, 1)], state(1), 0)?;
                 log.sync()?;
                 synced = index;
             }
@@ -133,9 +152,10 @@ fn a_crash_at_any_step_loses_nothing_that_was_synced() {
 fn a_flipped_bit_in_synced_data_is_an_error_naming_the_file() {
     let whole = SimDisk::new();
     let (mut log, _) =
-        DeltaLog::open(Arc::new(whole.clone()), Segments::with_size(1 << 20), 1).unwrap();
+        open_single_shard(Arc::new(whole.clone()), Segments::with_size(1 << 20), 1).unwrap();
     for index in 1..=10 {
-        log.append(None, &[entry(index, 1)], state(1), 0).unwrap();
+        log.append(ShardId(0), None, &[entry(index, 1)], state(1), 0)
+            .unwrap();
         log.sync().unwrap();
     }
     let last = log.current.len;
@@ -146,7 +166,7 @@ fn a_flipped_bit_in_synced_data_is_an_error_naming_the_file() {
         // This includes the last batch, because the record after it proves that it was synced.
         let offset = rng.next_u64() % last;
         assert!(whole.corrupt(&file, offset));
-        let error = DeltaLog::open(Arc::new(whole.clone()), Segments::with_size(1 << 20), 1)
+        let error = open_single_shard(Arc::new(whole.clone()), Segments::with_size(1 << 20), 1)
             .map(|_| ())
             .unwrap_err();
         assert!(
@@ -162,11 +182,13 @@ fn overwritten_entries_stay_overwritten_after_their_segments_are_removed() {
     let disk = SimDisk::new();
     let (mut log, _) = open(&disk);
     for index in 1..=40 {
-        log.append(None, &[entry(index, 1)], state(1), 0).unwrap();
+        log.append(ShardId(0), None, &[entry(index, 1)], state(1), 0)
+            .unwrap();
     }
     // A new leader overwrites the entries from 20 on, which are in older segments. Those segments are then removed.
     for index in 20..=60 {
-        log.append(None, &[entry(index, 2)], state(2), 0).unwrap();
+        log.append(ShardId(0), None, &[entry(index, 2)], state(2), 0)
+            .unwrap();
     }
     log.sync().unwrap();
     log.remove_before(45, 0).unwrap();
@@ -185,17 +207,23 @@ fn segments_end_at_an_age_and_are_archived_until_no_restore_point_needs_them() {
         millis: Some(1_000),
         archive: true,
     };
-    let open = || DeltaLog::open(Arc::new(disk.clone()), segments, 1).unwrap();
+    let open = || open_single_shard(Arc::new(disk.clone()), segments, 1).unwrap();
     let (mut log, _) = open();
     for index in 1..=50 {
-        log.append(None, &[entry(index, 1)], state(1), 10_000 + index * 100)
-            .unwrap();
+        log.append(
+            ShardId(0),
+            None,
+            &[entry(index, 1)],
+            state(1),
+            10_000 + index * 100,
+        )
+        .unwrap();
     }
     log.sync().unwrap();
     assert_eq!(log.count(), 5);
     log.remove_before(35, 0).unwrap();
     assert_eq!(disk.list(ARCHIVE).unwrap().len(), 3);
-    let past = replay(&disk, &[ARCHIVE, DIR], 1).unwrap();
+    let past = replay(&disk, &[ARCHIVE, DIR], 1, 1).unwrap().remove(0);
     assert_eq!(past.entries.len(), 50);
     assert_eq!((past.times[0], past.times[49]), (10_100, 15_000));
     drop(log);
@@ -220,7 +248,8 @@ fn rewrite_version(disk: &SimDisk, file: &str, version: u32) {
 fn an_older_segment_version_is_read_and_a_newer_one_is_rejected() {
     let disk = SimDisk::new();
     let (mut log, _) = open(&disk);
-    log.append(None, &[entry(1, 1)], state(1), 0).unwrap();
+    log.append(ShardId(0), None, &[entry(1, 1)], state(1), 0)
+        .unwrap();
     log.sync().unwrap();
     let file = name(log.current.number);
     drop(log);
@@ -231,7 +260,7 @@ fn an_older_segment_version_is_read_and_a_newer_one_is_rejected() {
     assert_ne!(name(log.current.number), file);
     drop(log);
     rewrite_version(&disk, &file, record::SHARDED_VERSION + 1);
-    let error = DeltaLog::open(Arc::new(disk.clone()), Segments::with_size(512), 2).err();
+    let error = open_single_shard(Arc::new(disk.clone()), Segments::with_size(512), 2).err();
     assert_eq!(
         error.map(|error| error.to_string()).unwrap_or_default(),
         format!("{file}: corrupt at byte 0: unsupported version 6 (supported: 1 to 5)")
@@ -242,9 +271,11 @@ fn an_older_segment_version_is_read_and_a_newer_one_is_rejected() {
 fn data_of_a_failed_sync_is_rewritten_at_startup() {
     let disk = SimDisk::new();
     let (mut log, _) = open(&disk);
-    log.append(None, &[entry(1, 1)], state(1), 0).unwrap();
+    log.append(ShardId(0), None, &[entry(1, 1)], state(1), 0)
+        .unwrap();
     log.sync().unwrap();
-    log.append(None, &[entry(2, 1)], state(1), 0).unwrap();
+    log.append(ShardId(0), None, &[entry(2, 1)], state(1), 0)
+        .unwrap();
     disk.crash_at(Some(disk.steps() + 1));
     assert!(log.sync().is_err());
     disk.kill();
@@ -266,9 +297,10 @@ fn shorten(disk: &SimDisk, file: &str, len: u64) {
 fn a_tail_truncated_after_the_log_became_idle_is_detected() {
     let disk = SimDisk::new();
     let (mut log, _) =
-        DeltaLog::open(Arc::new(disk.clone()), Segments::with_size(1 << 20), 1).unwrap();
+        open_single_shard(Arc::new(disk.clone()), Segments::with_size(1 << 20), 1).unwrap();
     for index in 1..=3 {
-        log.append(None, &[entry(index, 1)], state(1), 0).unwrap();
+        log.append(ShardId(0), None, &[entry(index, 1)], state(1), 0)
+            .unwrap();
     }
     log.sync().unwrap();
     let whole = log.current.len;
@@ -277,7 +309,7 @@ fn a_tail_truncated_after_the_log_became_idle_is_detected() {
     for len in [0, record::HEADER_LEN as u64, whole - 60, whole - 1] {
         let cut = disk.fork();
         shorten(&cut, &file, len);
-        let error = DeltaLog::open(Arc::new(cut), Segments::with_size(512), 1).err();
+        let error = open_single_shard(Arc::new(cut), Segments::with_size(512), 1).err();
         let error = error.expect("the end is missing").to_string();
         assert!(error.contains("reached entry 3"), "{len}: {error}");
     }
@@ -295,7 +327,8 @@ fn the_hard_state_survives_the_removal_of_all_earlier_segments() {
         while log.count() == 1 {
             log.sync().unwrap();
             last += 1;
-            log.append(None, &[entry(last, 7)], state(7), 0).unwrap();
+            log.append(ShardId(0), None, &[entry(last, 7)], state(7), 0)
+                .unwrap();
         }
         // Only the last entry is in the new segment, which has not been synced.
         log.remove_before(last, 0).unwrap();

@@ -62,7 +62,7 @@ pub enum Refusal {
     TooLong,
     /// The response would exceed the size limit.
     #[error("the values read exceed the maximum response size")]
-    AnswerTooLong,
+    ResponseTooLong,
 }
 
 /// The state machine.
@@ -94,8 +94,6 @@ struct Totals {
 pub struct Capture {
     pub applied: Index,
     pub pages: Pages,
-    pub keys: u64,
-    pub bytes: u64,
 }
 
 impl Machine {
@@ -128,8 +126,6 @@ impl Machine {
         Capture {
             applied: self.applied,
             pages: self.pages.clone(),
-            keys: self.totals.keys,
-            bytes: self.totals.bytes,
         }
     }
 

@@ -42,7 +42,7 @@ const REFUSALS: [Refusal; 4] = [
     Refusal::NotANumber,
     Refusal::Overflow,
     Refusal::TooLong,
-    Refusal::AnswerTooLong,
+    Refusal::ResponseTooLong,
 ];
 
 /// The pages are intact but do not hold a valid state of this version.

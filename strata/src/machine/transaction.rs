@@ -98,7 +98,7 @@ impl Machine {
                 let bytes = value.as_ref().map_or(0, String::len);
                 *read_budget = read_budget
                     .checked_sub(bytes)
-                    .ok_or(Refusal::AnswerTooLong)?;
+                    .ok_or(Refusal::ResponseTooLong)?;
                 return Ok(value);
             }
             Step::Put { key, value } => {
@@ -278,7 +278,7 @@ mod tests {
         let get = || Step::Get { key: "a".into() };
         let response = Applied::Refused {
             step: Some(0),
-            why: Refusal::AnswerTooLong,
+            why: Refusal::ResponseTooLong,
         };
         assert_eq!(machine.apply(4, &command(vec![get()])), response);
         assert_eq!(machine.get("a").unwrap().len(), MAX_STORED);

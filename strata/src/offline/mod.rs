@@ -7,7 +7,7 @@ mod restore;
 mod tests;
 mod verify;
 
-pub use restore::{Point, Restored, restore, restore_dir};
+pub use restore::{Point, Restored, restore_dir};
 pub(crate) use restore::{ensure_empty, next_lineage};
 pub use verify::{Finding, verify};
 
@@ -19,7 +19,7 @@ use crate::shards::Layout;
 use crate::shards::data_dir::{self, ShardDirError};
 use crate::store::StoreError;
 use crate::store::owner::{self, OwnerError};
-use crate::types::{ClusterId, Index, ServerId};
+use crate::types::{ClusterId, ServerId};
 use std::fmt::Write;
 use std::io;
 use std::path::Path;
@@ -38,12 +38,12 @@ pub enum OfflineError {
     Store(#[from] StoreError),
     /// An I/O error in the data directory.
     #[error(transparent)]
-    Folder(#[from] io::Error),
+    Directory(#[from] io::Error),
     /// An error that names its directory, for operations that involve two.
-    #[error("{folder}: {source}")]
+    #[error("{directory}: {source}")]
     In {
         /// Path of the directory.
-        folder: String,
+        directory: String,
         source: Box<OfflineError>,
     },
     #[error("{0}")]
@@ -139,7 +139,7 @@ fn segments(disk: &dyn Disk, directory: &str) -> Result<Vec<SegmentInfo>, LogErr
 fn whole_log(disk: &dyn Disk, shards: usize, threads: usize) -> Result<Vec<Replayed>, LogError> {
     let mut directories = vec![log::ARCHIVE, log::DIR];
     directories.retain(|directory| disk.list(directory).is_ok());
-    log::replay_shards(disk, &directories, shards, threads)
+    log::replay(disk, &directories, shards, threads)
 }
 
 /// Joins the items with commas, or returns `none` if there are none.
@@ -149,12 +149,6 @@ fn join_or_none(items: impl Iterator<Item = String>) -> String {
 }
 
 impl Contents {
-    /// Returns the indexes of the restore points. Other indexes can be restored if the log reaches them.
-    pub fn points(&self) -> Vec<Index> {
-        let files = self.manifest.files.iter();
-        files.map(|file| file.meta.index).collect()
-    }
-
     /// Formats the contents for display.
     pub fn describe(&self) -> String {
         let mut text = String::new();

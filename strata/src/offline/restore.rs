@@ -61,7 +61,7 @@ pub fn restore_dir(
     let in_directory = |directory: &Path| {
         let directory = directory.display().to_string();
         move |error: OfflineError| OfflineError::In {
-            folder: directory,
+            directory,
             source: Box::new(error),
         }
     };
@@ -93,8 +93,9 @@ fn absolute_path(path: &Path) -> PathBuf {
     }
 }
 
-/// Restores a state of `from` into `into`, which must hold no data.
-pub fn restore(
+/// Restores a state of one simulated disk into another, which must hold no data.
+#[cfg(test)]
+pub(super) fn restore(
     from: &dyn Disk,
     into: Arc<dyn Disk>,
     point: Point,
@@ -322,7 +323,7 @@ fn write_all(
                 vote: None,
                 commit: index,
             };
-            log.append_to(shard, Some((index, term)), &[], Some(state), 0)?;
+            log.append(shard, Some((index, term)), &[], Some(state), 0)?;
         }
         Ok(rebuilt)
     };
@@ -346,7 +347,7 @@ fn write(into: Arc<dyn Disk>, rebuilt: Rebuilt) -> Result<Restored, OfflineError
     let captured = Captured::state(machine.capture());
     let root = captured.root;
     let now_ms = crate::server::now_ms();
-    let file = checkpoints.write(&meta, &captured, Plan::FULL, now_ms)?;
+    let file = checkpoints.write(&meta, &captured, Plan::FULL, now_ms, None)?;
     Ok(Restored {
         index: meta.index,
         term: meta.term,

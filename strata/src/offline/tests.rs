@@ -1,3 +1,4 @@
+use super::restore::restore;
 use super::*;
 use crate::api::KvOp;
 use crate::checkpoint::chain::{Mode, plan};
@@ -7,7 +8,7 @@ use crate::log::{DeltaLog, Segments};
 use crate::machine::{ChannelOp, Command, Machine, Message};
 use crate::shards::Layout;
 use crate::store;
-use crate::types::{Entry, EntryKind, HardState, ServerId, ShardId, SnapshotMeta};
+use crate::types::{Entry, EntryKind, HardState, Index, ServerId, ShardId, SnapshotMeta};
 use std::sync::Arc;
 
 fn command(at: Index) -> Command {
@@ -48,7 +49,16 @@ fn directory_with_clock(archive: bool, clock: fn(Index) -> u64) -> SimDisk {
             ..RetentionPolicy::default()
         },
     };
-    let opened = store::open(shared, segments, 0, policy, 1).unwrap();
+    let opened = store::open(
+        ServerId(1),
+        &Layout::default(),
+        shared,
+        segments,
+        0,
+        policy,
+        1,
+    )
+    .unwrap();
     let mut recovered = opened.load().unwrap();
     let (log, checkpoints): (&mut DeltaLog, _) = (&mut recovered.log, &mut recovered.checkpoints);
     let mut state = Machine::new();
@@ -64,7 +74,7 @@ fn directory_with_clock(archive: bool, clock: fn(Index) -> u64) -> SimDisk {
             vote: None,
             commit: at.min(320),
         };
-        log.append(None, &[entry], Some(hard_state), clock(at))
+        log.append(ShardId(0), None, &[entry], Some(hard_state), clock(at))
             .unwrap();
         if at > 300 {
             continue;
@@ -82,7 +92,7 @@ fn directory_with_clock(archive: bool, clock: fn(Index) -> u64) -> SimDisk {
                 ..SnapshotMeta::default()
             };
             checkpoints
-                .write(&meta, &captured, next, clock(at))
+                .write(&meta, &captured, next, clock(at), None)
                 .unwrap();
             log.remove_before(at - 10, checkpoints.manifest().oldest())
                 .unwrap();
@@ -99,7 +109,16 @@ fn restored(from: &SimDisk, point: Point) -> Result<Machine, OfflineError> {
         mode: Mode::Levels,
         keep: RetentionPolicy::default(),
     };
-    let opened = store::open(Arc::new(into), Segments::with_size(4_000), 0, policy, 1).unwrap();
+    let opened = store::open(
+        ServerId(1),
+        &Layout::default(),
+        Arc::new(into),
+        Segments::with_size(4_000),
+        0,
+        policy,
+        1,
+    )
+    .unwrap();
     let recovered = opened.load().unwrap();
     assert_eq!(recovered.restored.snapshot.index, report.index);
     assert_ne!(recovered.restored.lineage, Default::default());
@@ -169,8 +188,16 @@ fn a_directory_is_restored_into_once_and_has_no_owner() {
     // Any server can start on a copy.
     for server in [1, 2].map(ServerId) {
         let copy = Arc::new(into.fork());
-        let opened =
-            store::open_as(server, copy, Segments::with_size(4_000), 0, policy, 1).unwrap();
+        let opened = store::open(
+            server,
+            &Layout::default(),
+            copy,
+            Segments::with_size(4_000),
+            0,
+            policy,
+            1,
+        )
+        .unwrap();
         assert_eq!(opened.load().unwrap().loaded.machine, machine(320));
     }
 }
@@ -209,6 +236,8 @@ fn other_directories_are_neither_verified_nor_restored() {
         keep: RetentionPolicy::default(),
     };
     store::open(
+        ServerId(1),
+        &Layout::default(),
         Arc::new(new.clone()),
         Segments::with_size(4_000),
         0,
@@ -323,7 +352,7 @@ fn shards_are_restored_only_to_a_point_at_which_they_agree_on_their_transfers() 
         let disk = SimDisk::new();
         let (layout, segments) = (Layout::even(2).unwrap(), Segments::with_size(1 << 20));
         let shared = Arc::new(disk.clone());
-        let opened = store::open_shards_as(
+        let opened = store::open(
             ServerId(1),
             &layout,
             shared,
@@ -353,8 +382,7 @@ fn shards_are_restored_only_to_a_point_at_which_they_agree_on_their_transfers() 
                 vote: None,
                 commit: commits[shard.index()],
             };
-            log.append_to(shard, None, &entries, Some(state), 1)
-                .unwrap();
+            log.append(shard, None, &entries, Some(state), 1).unwrap();
         }
         log.sync().unwrap();
         match restore(&disk, Arc::new(SimDisk::new()), Point::Latest, 1) {

@@ -67,7 +67,7 @@ pub struct Config {
     pub heartbeat_ticks: u32,
     /// Minimum election timeout in ticks. The timeout adapts between this and `election_ticks`, based on recent gaps
     /// between the leader's messages.
-    pub patience_ticks: u32,
+    pub min_timeout_ticks: u32,
     /// How long a leader may serve reads locally after sending a heartbeat that a majority acknowledged. Must be
     /// shorter than `election_ticks` by every server's clock, and equal on all servers. If `None`, every read needs a
     /// heartbeat round.

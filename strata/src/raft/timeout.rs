@@ -58,7 +58,7 @@ impl Raft {
     pub(super) fn election_timeout(&self) -> u32 {
         let scaled_silence = self.silences.longest().saturating_mul(SILENCE_FACTOR);
         scaled_silence
-            .max(self.config.patience_ticks)
+            .max(self.config.min_timeout_ticks)
             .min(self.config.election_ticks)
             .max(1)
     }

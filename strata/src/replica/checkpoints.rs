@@ -147,7 +147,6 @@ impl Replica {
             CaptureBy::DirtyFlush => {
                 let pages = self.machine.capture_changed(plan.base);
                 Captured {
-                    applied,
                     root: StateChecksum(self.machine.counters().sum),
                     source: Source::Changed(pages),
                 }

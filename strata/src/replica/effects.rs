@@ -93,7 +93,7 @@ pub enum Input {
     ChunkRead {
         request: ChunkRequest,
         /// The snapshot chunk that was read.
-        piece: Option<ChunkData>,
+        chunk: Option<ChunkData>,
     },
     /// The result of [`Effect::Stage`].
     Staged {
@@ -140,7 +140,7 @@ pub enum Effect {
     /// Store this batch, in order, and respond with [`Input::Stored`].
     Store(Batch),
     /// Sends the response to a client's request.
-    Answer {
+    Respond {
         ticket: Ticket,
         result: Result<ApiResponse, ApiError>,
     },

@@ -37,7 +37,7 @@ impl Replica {
         let no_response = self.error("no-answer", false, message);
         self.effects.retain_mut(|effect| match effect {
             // The outcome is unknown: only a server with an intact state can determine it.
-            Effect::Answer { result, .. } => {
+            Effect::Respond { result, .. } => {
                 *result = Err(no_response.clone());
                 true
             }

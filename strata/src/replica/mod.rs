@@ -219,10 +219,7 @@ impl Replica {
             } => self.taken_by(by, up_to, snapshot),
             Input::Snapshot(number) => self.request_snapshot_marker(number)?,
             Input::Named(cluster) => self.archiving.cluster = Some(cluster),
-            Input::ChunkRead {
-                request,
-                piece: chunk,
-            } => self.raft.chunk_read(&request, chunk),
+            Input::ChunkRead { request, chunk } => self.raft.chunk_read(&request, chunk),
             Input::Staged {
                 target,
                 base,

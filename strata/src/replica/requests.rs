@@ -346,7 +346,7 @@ impl Replica {
         if let Ok(response) = &mut result {
             response.snapshot = self.machine.cut().snapshot;
         }
-        self.effects.push(Effect::Answer { ticket, result });
+        self.effects.push(Effect::Respond { ticket, result });
     }
 }
 
@@ -390,7 +390,7 @@ fn result(op: &KvOp, applied: Applied) -> Result<ApiResponse, ApiError> {
             let code = match why {
                 Refusal::NotANumber => "not-a-number",
                 Refusal::Overflow => "overflow",
-                Refusal::TooLong | Refusal::AnswerTooLong => "too-large",
+                Refusal::TooLong | Refusal::ResponseTooLong => "too-large",
             };
             let message = match step {
                 Some(step) => format!("steps[{step}]: {why}"),

@@ -109,7 +109,7 @@ impl Cluster {
                             message,
                         },
                     )),
-                    Effect::Answer { ticket, result } => {
+                    Effect::Respond { ticket, result } => {
                         self.responses.insert(ticket, result);
                     }
                     _ => {}

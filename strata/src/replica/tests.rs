@@ -26,7 +26,7 @@ pub fn config() -> Config {
             members: [id].into(),
             election_ticks: 10,
             heartbeat_ticks: 2,
-            patience_ticks: 6,
+            min_timeout_ticks: 6,
             cluster: None,
             lease_ms: None,
             seed: 1,
@@ -113,7 +113,7 @@ fn put(replica: &mut Replica, ticket: Ticket) -> Vec<Effect> {
 
 fn error_code(effects: &[Effect]) -> Option<&str> {
     effects.iter().find_map(|effect| match effect {
-        Effect::Answer {
+        Effect::Respond {
             result: Err(error), ..
         } => Some(error.code.as_str()),
         _ => None,
@@ -258,7 +258,10 @@ impl Checkpointed {
                 ..
             } = effect
             {
-                let file = self.checkpoints.write(&meta, &captured, plan, 0).unwrap();
+                let file = self
+                    .checkpoints
+                    .write(&meta, &captured, plan, 0, None)
+                    .unwrap();
                 let manifest = self.checkpoints.manifest();
                 let written = Input::CheckpointWritten {
                     meta,
@@ -377,7 +380,7 @@ fn abandoned_requests_are_dropped() {
     let responded: Vec<Ticket> = effects
         .iter()
         .filter_map(|effect| match effect {
-            Effect::Answer { ticket, .. } => Some(*ticket),
+            Effect::Respond { ticket, .. } => Some(*ticket),
             _ => None,
         })
         .collect();
@@ -405,7 +408,7 @@ fn writes_contained_in_a_snapshot_get_their_responses_from_it() {
             timeout_ms: None,
         };
         let effects = replica.step(Input::Request { ticket, request }).unwrap();
-        let responses = |effect: &Effect| matches!(effect, Effect::Answer { .. });
+        let responses = |effect: &Effect| matches!(effect, Effect::Respond { .. });
         assert!(!effects.iter().any(responses));
     }
     // The leader's snapshot contains the first two writes, after other entries.
@@ -436,7 +439,7 @@ fn writes_contained_in_a_snapshot_get_their_responses_from_it() {
     };
     let mut responses = BTreeMap::new();
     for effect in replica.step(installed).unwrap() {
-        if let Effect::Answer { ticket, result } = effect {
+        if let Effect::Respond { ticket, result } = effect {
             responses.insert(ticket, result);
         }
     }

@@ -133,7 +133,7 @@ impl Config {
                 cluster: (shard.0 == 0).then(|| ClusterId(random())),
                 election_ticks: ticks(self.election_timeout),
                 heartbeat_ticks: ticks(self.heartbeat),
-                patience_ticks: 3 * ticks(self.heartbeat),
+                min_timeout_ticks: 3 * ticks(self.heartbeat),
                 lease_ms: (self.reads == Reads::Lease).then(|| self.lease().as_millis() as u64),
                 seed,
                 nonce: random(),

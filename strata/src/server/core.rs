@@ -289,7 +289,7 @@ impl ShardSlot {
                     let _ = snapshots::begin(&sinks.jobs, after);
                 }
                 Effect::Store(_) | Effect::TruncateLog { .. } => sinks.log.write(shard, effect),
-                Effect::Answer { ticket, result } => {
+                Effect::Respond { ticket, result } => {
                     self.transferring &= ticket != TRANSFER_TICKET;
                     if let Some(reply) = self.replies.remove(&ticket) {
                         reply.send(result);

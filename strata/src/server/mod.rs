@@ -210,7 +210,7 @@ fn recover(config: &Config, shared: &Shared) -> Result<RecoveredParts, ServerErr
         config::DiskKind::PowerLoss => Arc::new(PowerLossDisk::new(real)),
     };
     let started = Instant::now();
-    let opened = store::open_shards_as(
+    let opened = store::open(
         config.id,
         &config.layout,
         disk,

@@ -134,7 +134,7 @@ impl Writer {
                     if batch.mark.is_some() || batch.hard_state.is_some() {
                         let (mark, state) = (batch.mark, batch.hard_state);
                         self.log
-                            .append_to(shard, mark, &batch.entries, state, now_ms())?;
+                            .append(shard, mark, &batch.entries, state, now_ms())?;
                         wrote = true;
                     }
                     must_sync |= batch.must_sync;

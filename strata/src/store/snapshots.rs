@@ -21,7 +21,7 @@ pub fn write(
             captured,
             plan,
             ..
-        } => match checkpoints.write_at(&meta, &captured, plan, now_ms, rate_limit) {
+        } => match checkpoints.write(&meta, &captured, plan, now_ms, rate_limit) {
             Ok(file) => Ok(Input::CheckpointWritten {
                 meta,
                 file,
@@ -91,10 +91,7 @@ pub fn read(captures: &mut Captures, effect: Effect) -> Option<Input> {
         Effect::KeepCaptures(transfers) => captures.keep(&transfers),
         Effect::ReadChunk(request) => {
             let chunk = captures.read(&request);
-            return Some(Input::ChunkRead {
-                request,
-                piece: chunk,
-            });
+            return Some(Input::ChunkRead { request, chunk });
         }
         other => unreachable!("{other:?} is not a snapshot transfer effect"),
     }

@@ -13,8 +13,9 @@ fn start_as(server: ServerId, disk: &SimDisk) -> Result<Recovered, StoreError> {
         mode: Mode::Levels,
         keep: RetentionPolicy::default(),
     };
-    open_as(
+    open(
         server,
+        &Layout::default(),
         Arc::new(disk.clone()),
         Segments::with_size(2_000),
         0,
@@ -38,7 +39,7 @@ fn a_sharded_directory_recovers_with_its_layout() {
     let open = |shards| {
         let layout = Layout::even(shards).unwrap();
         let (disk, segments) = (Arc::new(disk.clone()), Segments::with_size(2_000));
-        open_shards_as(OWNER, &layout, disk, segments, 0, policy, 1)?.load_shards()
+        open(OWNER, &layout, disk, segments, 0, policy, 1)?.load_shards()
     };
     let mut recovered = open(3).unwrap();
     let mut machines = vec![Machine::new(); 3];
@@ -60,8 +61,7 @@ fn a_sharded_directory_recovers_with_its_layout() {
                 commit: at,
             };
             let (log, shard) = (&mut recovered.log, ShardId(shard_index as u16));
-            log.append_to(shard, None, &[entry], Some(state), at)
-                .unwrap();
+            log.append(shard, None, &[entry], Some(state), at).unwrap();
             log.sync().unwrap();
             machine.apply(at, &put(at));
             if at == 15 {
@@ -73,7 +73,7 @@ fn a_sharded_directory_recovers_with_its_layout() {
                 };
                 let plan = plan(Mode::Full, &[], 1, 1);
                 let checkpoints = &mut recovered.shards[shard_index].checkpoints;
-                checkpoints.write(&meta, &captured, plan, at).unwrap();
+                checkpoints.write(&meta, &captured, plan, at, None).unwrap();
                 log.release(shard, at + 1, 0);
                 log.remove_released().unwrap();
             }
@@ -132,7 +132,8 @@ fn data_dir() -> SimDisk {
             commit: at,
         };
         let log = &mut recovered.log;
-        log.append(None, &[entry], Some(state), at).unwrap();
+        log.append(ShardId(0), None, &[entry], Some(state), at)
+            .unwrap();
         log.sync().unwrap();
         machine.apply(at, &put(at));
         if at % 40 == 0 {
@@ -147,7 +148,7 @@ fn data_dir() -> SimDisk {
                 term: 1,
                 ..SnapshotMeta::default()
             };
-            checkpoints.write(&meta, &captured, plan, at).unwrap();
+            checkpoints.write(&meta, &captured, plan, at, None).unwrap();
             log.remove_before(at - 10, 0).unwrap();
         }
     }

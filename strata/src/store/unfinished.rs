@@ -21,13 +21,13 @@ pub fn begin(disk: &dyn Disk) -> Result<(), CheckpointError> {
     let result = if is_marked(disk) {
         clear(disk)
     } else {
-        disk.create(NAME).and_then(|_| disk.sync_folder(""))
+        disk.create(NAME).and_then(|_| disk.sync_dir(""))
     };
     result.map_err(io_error(NAME))
 }
 
 pub fn end(disk: &dyn Disk) -> Result<(), CheckpointError> {
-    let removed = disk.remove(NAME).and_then(|()| disk.sync_folder(""));
+    let removed = disk.remove(NAME).and_then(|()| disk.sync_dir(""));
     removed.map_err(io_error(NAME))
 }
 
@@ -54,5 +54,5 @@ fn remove(
     for file in files.iter().filter(|file| should_remove(file)) {
         disk.remove(format!("{directory}/{file}").trim_start_matches('/'))?;
     }
-    disk.sync_folder(directory)
+    disk.sync_dir(directory)
 }

@@ -89,12 +89,7 @@ pub(crate) mod tests {
     use std::sync::Arc;
 
     fn state(pages: Pages, applied: Index) -> Capture {
-        Capture {
-            applied,
-            pages,
-            keys: 0,
-            bytes: 0,
-        }
+        Capture { applied, pages }
     }
 
     fn fill(pages: &mut Pages, lsn: Index, keys: std::ops::Range<u32>) {

@@ -81,7 +81,7 @@ impl World {
             },
             election_ticks: 10,
             heartbeat_ticks: 2,
-            patience_ticks: 6,
+            min_timeout_ticks: 6,
             cluster: None,
             lease_ms: Some(70),
             seed: self.rng.next_u64(),

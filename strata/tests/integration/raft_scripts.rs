@@ -422,7 +422,7 @@ fn config(id: ServerId, members: BTreeSet<ServerId>, lease_ms: Option<u64>) -> C
         election_ticks: 10,
         heartbeat_ticks: 2,
         // Disables the adaptive election timeout, because scripts rely on fixed tick counts.
-        patience_ticks: 10,
+        min_timeout_ticks: 10,
         cluster: None,
         lease_ms,
         seed: 1,

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use testbed::files::at;
 use testbed::remote::protocol::{
-    AgentCommand, AgentResponse, AnyRequest, ErrorResponse, MAX_LINE_BYTES, MAX_SILENCE, Reply,
+    AgentCommand, AgentResponse, ErrorResponse, MAX_LINE_BYTES, MAX_SILENCE, Reply, Request,
 };
 use testbed::{Error, Result};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
@@ -146,39 +146,26 @@ async fn serve_connection(stream: UnixStream, connection: u64, daemon: &Arc<Daem
             }
             Ok(_) => {}
         }
-        let request: AnyRequest = match serde_json::from_slice(&line) {
+        let Request { id, command } = match serde_json::from_slice(&line) {
             Ok(request) => request,
             Err(error) => {
                 tracing::warn!(%error, "closing the connection: cannot parse a request");
                 return;
             }
         };
-        let (id, command) = match &request {
-            AnyRequest::Ask(request) => (request.id, Some(&request.ask)),
-            other => (other.id(), None),
-        };
-        daemon.record_request(
-            connection,
-            matches!(command, Some(AgentCommand::Hello { .. })),
-        );
-        let leave = matches!(command, Some(AgentCommand::Leave));
+        daemon.record_request(connection, matches!(command, AgentCommand::Hello { .. }));
+        let leave = matches!(command, AgentCommand::Leave);
         let (daemon, to) = (daemon.clone(), to.clone());
         tokio::spawn(async move {
-            let response = match request {
-                AnyRequest::Ask(request) => match request.ask {
-                    AgentCommand::Controllers => Ok(AgentResponse::Number(daemon.controllers())),
-                    command => daemon.host.execute(command).await,
-                },
-                AnyRequest::Disk { disk, .. } => daemon.host.disk_request(disk).await,
-                AnyRequest::Usage { usage, .. } => {
-                    crate::host::blocking(|| Ok(AgentResponse::Disk(usage.execute()))).await
-                }
+            let response = match command {
+                AgentCommand::Controllers => Ok(AgentResponse::Number(daemon.controllers())),
+                command => daemon.host.execute(command).await,
             };
             let response = response.map_err(ErrorResponse::from);
             let reply = Reply {
                 id,
                 at_ns: facts::clocks().monotonic_ns,
-                answer: response,
+                response,
             };
             if let Ok(mut text) = serde_json::to_vec(&reply) {
                 text.push(b'\n');

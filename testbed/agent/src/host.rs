@@ -11,8 +11,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use testbed::process::{self, LaunchContext, Spawner};
+use testbed::process::{device_writes::WriteCounters, usage};
 use testbed::remote::Probes;
-use testbed::remote::disk::{AgentDisk, DiskRequest};
+use testbed::remote::disk::AgentDisk;
 use testbed::remote::protocol::{AgentCommand, AgentResponse, Links, MAX_READ_BYTES, Peers, Start};
 use testbed::{Error, Process, Program, Result, Signal, files};
 use tokio::sync::Mutex;
@@ -56,11 +57,6 @@ impl Host {
         })
     }
 
-    pub async fn disk_request(&self, request: DiskRequest) -> Result<AgentResponse> {
-        let disk = self.disk.clone();
-        blocking(move || disk.execute(request).map(AgentResponse::Disk)).await
-    }
-
     pub async fn execute(&self, command: AgentCommand) -> Result<AgentResponse> {
         match command {
             AgentCommand::Hello { .. } => {
@@ -98,9 +94,23 @@ impl Host {
             AgentCommand::Resident { process } => {
                 Ok(AgentResponse::Number(files::resident(&process)))
             }
-            AgentCommand::ProcessorTime { process } => {
+            AgentCommand::CpuTime { process } => {
                 let cpu_duration = process::stat::cpu_time(&process)?;
                 Ok(AgentResponse::Number(cpu_duration.as_nanos() as u64))
+            }
+            AgentCommand::Memory { server } => {
+                blocking(move || Ok(AgentResponse::Number(usage::memory(&server)))).await
+            }
+            AgentCommand::Activity { server } => {
+                blocking(move || Ok(AgentResponse::Activity(usage::Activity::read(&server)))).await
+            }
+            AgentCommand::WriteCounters { server, directory } => {
+                blocking(move || {
+                    Ok(AgentResponse::WriteCounters(WriteCounters::read(
+                        &server, &directory,
+                    )))
+                })
+                .await
             }
             AgentCommand::Write { path, bytes } => {
                 let bytes = BASE64_STANDARD.decode(bytes);
@@ -130,11 +140,11 @@ impl Host {
             AgentCommand::Disk {
                 directory,
                 key,
-                order,
+                command,
             } => {
                 let disk = self.disk.clone();
                 blocking(move || {
-                    disk.execute_command(directory, key, order)
+                    disk.execute(directory, key, command)
                         .map(AgentResponse::Disk)
                 })
                 .await

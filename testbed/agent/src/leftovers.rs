@@ -286,10 +286,7 @@ impl Agent {
     }
 
     fn send_command(&mut self, command: AgentCommand) -> Result<AgentResponse> {
-        let mut line = serde_json::to_vec(&Request {
-            id: 0,
-            ask: command,
-        })?;
+        let mut line = serde_json::to_vec(&Request { id: 0, command })?;
         line.push(b'\n');
         self.lines.get_mut().write_all(&line)?;
         let mut line = String::new();
@@ -297,7 +294,7 @@ impl Agent {
         let reply: Reply =
             serde_json::from_str(&line).context("cannot parse the agent's response")?;
         reply
-            .answer
+            .response
             .map_err(|refusal| anyhow!("the agent refused the request: {refusal:?}"))
     }
 

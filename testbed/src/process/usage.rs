@@ -4,24 +4,6 @@ use crate::{Process, files};
 use std::fs;
 use std::time::Duration;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Usage {
-    /// See [`memory`].
-    pub resident: u64,
-    /// Bytes of page cache that the processes have dirtied, if the kernel counts them. That shows whether they are writing,
-    /// but the disk may receive far less, because a large page is charged in full for one changed byte.
-    pub written: Option<u64>,
-}
-
-impl Usage {
-    pub fn measure(process: &Process) -> Self {
-        Self {
-            resident: memory(process),
-            written: dirtied_bytes(process),
-        }
-    }
-}
-
 /// Returns the resident bytes of a program and its descendants, or 0 if it has exited. A page that they share counts once.
 pub fn memory(process: &Process) -> u64 {
     let mut all = super::family::members(process);
@@ -69,7 +51,8 @@ impl Activity {
     }
 }
 
-/// See [`Usage::written`].
+/// Returns the bytes of page cache that a program and its descendants have dirtied, if the kernel counts them. That shows whether
+/// they are writing, but the disk may receive far less, because a large page is charged in full for one changed byte.
 pub fn dirtied_bytes(process: &Process) -> Option<u64> {
     let descendants: u64 = super::family::members(process)
         .iter()

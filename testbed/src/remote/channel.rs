@@ -1,15 +1,14 @@
 //! The controller's connection to one agent. It matches replies to requests, and reconnects after a failure.
 
 use super::clocks::{Readings, RequestTime};
-use super::disk::DiskRequest;
 use super::protocol::{
-    AgentCommand, AgentResponse, AnyRequest, ErrorResponse, Facts, HEARTBEAT, MAX_LINE_BYTES,
-    MAX_SILENCE, Reply, Request, UsageRequest, VERSION,
+    AgentCommand, AgentResponse, ErrorResponse, Facts, HEARTBEAT, MAX_LINE_BYTES, MAX_SILENCE,
+    Reply, Request, VERSION,
 };
 use super::{ClockOffset, RESPONSE_TIMEOUT};
 use crate::process::lock;
 use crate::tree::Tree;
-use crate::{ConnectionOutage, Error, NodeId, Result, Signal};
+use crate::{ConnectionOutage, Error, NodeId, Result};
 use async_trait::async_trait;
 use futures::FutureExt;
 use std::collections::HashMap;
@@ -189,7 +188,7 @@ impl Channel {
     /// Like [`Channel::call`], for a request without a result. Returns its completion time on the controller's clock.
     pub async fn done(&self, command: AgentCommand, limit: Duration) -> Result<Instant> {
         let sent_at = Instant::now();
-        match self.reply(Message::Agent(command), limit).await? {
+        match self.reply(command, limit).await? {
             (AgentResponse::Done, at_ns) => {
                 let now = Instant::now();
                 let moment = lock(&self.shared.clocks).moment(at_ns);
@@ -226,25 +225,16 @@ impl Channel {
     /// Sends a request and waits up to `limit` for the response. If the connection is lost, waits up to `RECONNECT_TIMEOUT` from
     /// the loss and resends the request, which is safe because all requests are idempotent.
     pub async fn call(&self, command: AgentCommand, limit: Duration) -> Result<AgentResponse> {
-        Ok(self.reply(Message::Agent(command), limit).await?.0)
-    }
-
-    /// Sends a request to the node's disk, as [`Channel::call`] does.
-    pub(super) async fn request_disk(
-        &self,
-        request: DiskRequest,
-        limit: Duration,
-    ) -> Result<AgentResponse> {
-        Ok(self.reply(Message::Disk(request), limit).await?.0)
+        Ok(self.reply(command, limit).await?.0)
     }
 
     /// Returns the response, and its time on the machine's monotonic clock.
-    async fn reply(&self, command: Message, limit: Duration) -> Result<(AgentResponse, u64)> {
+    async fn reply(&self, command: AgentCommand, limit: Duration) -> Result<(AgentResponse, u64)> {
         let final_deadline = Instant::now() + limit + RECONNECT_TIMEOUT;
         for attempt in 0.. {
             let attempt_start = Instant::now();
             if let Some(why) = lock(&self.shared.lost).clone()
-                && !matches!(command, Message::Agent(AgentCommand::Leave))
+                && !matches!(command, AgentCommand::Leave)
             {
                 return Err(Error::Failed(format!("{}: {why}", self.node)));
             }
@@ -256,7 +246,7 @@ impl Channel {
             }
             match tokio::time::timeout(limit.min(remaining), self.send_once(&command)).await {
                 Ok(Some(reply)) => {
-                    let response = match reply.answer {
+                    let response = match reply.response {
                         // An earlier attempt, whose response was lost, has already killed the process.
                         Err(ErrorResponse::Gone(_))
                             if attempt > 0 && command.terminates_process() =>
@@ -299,26 +289,8 @@ impl Channel {
         command: AgentCommand,
         limit: Duration,
     ) -> Result<AgentResponse> {
-        self.try_send(Message::Agent(command), limit).await
-    }
-
-    /// Measures a server, as [`Channel::try_request`] does.
-    pub(super) async fn request_usage<T: serde::de::DeserializeOwned>(
-        &self,
-        request: UsageRequest,
-        limit: Duration,
-    ) -> Result<T> {
-        match self.try_send(Message::Usage(request), limit).await? {
-            AgentResponse::Disk(json) => {
-                serde_json::from_value(json).map_err(|_| self.unexpected_response())
-            }
-            _ => Err(self.unexpected_response()),
-        }
-    }
-
-    async fn try_send(&self, message: Message, limit: Duration) -> Result<AgentResponse> {
-        match tokio::time::timeout(limit, self.send_once(&message)).await {
-            Ok(Some(reply)) => reply.answer.map_err(|refusal| refusal.at(&self.node)),
+        match tokio::time::timeout(limit, self.send_once(&command)).await {
+            Ok(Some(reply)) => reply.response.map_err(|refusal| refusal.at(&self.node)),
             _ => Err(Error::Failed(self.no_response_message())),
         }
     }
@@ -369,7 +341,7 @@ impl Channel {
     }
 
     /// Sends a request once. Returns `None` if the connection was lost before the reply arrived.
-    async fn send_once(&self, command: &Message) -> Option<Reply> {
+    async fn send_once(&self, command: &AgentCommand) -> Option<Reply> {
         let id = self.next.fetch_add(1, Ordering::Relaxed);
         let (reply, replied) = oneshot::channel();
         let mut out = self.shared.out.subscribe();
@@ -404,24 +376,6 @@ impl Drop for Awaited<'_> {
 impl Drop for Channel {
     fn drop(&mut self) {
         self.connection_task.abort();
-    }
-}
-
-/// A request that has no id yet.
-#[derive(Clone)]
-enum Message {
-    Agent(AgentCommand),
-    Disk(DiskRequest),
-    Usage(UsageRequest),
-}
-
-impl Message {
-    /// Returns whether the request normally terminates a process.
-    fn terminates_process(&self) -> bool {
-        let Self::Agent(AgentCommand::Signal { signal, .. }) = self else {
-            return false;
-        };
-        matches!(signal, Signal::Kill | Signal::Terminate)
     }
 }
 
@@ -540,13 +494,12 @@ async fn handshake_request(
     shared: &Shared,
     limit: Duration,
 ) -> std::result::Result<AgentResponse, String> {
-    let line =
-        request_line(0, &Message::Agent(command.clone())).ok_or("cannot serialize the request")?;
+    let line = request_line(0, &command).ok_or("cannot serialize the request")?;
     // Read even if the send fails, because an agent that has exited may have reported why.
     let sent = send(&mut connection.to, &line).await;
     let reply = connection.lines.next(shared, limit).await;
     let reply = reply.map_err(|why| sent.err().map_or(why, |error| error.to_string()));
-    reply?.answer.map_err(|refusal| match refusal {
+    reply?.response.map_err(|refusal| match refusal {
         ErrorResponse::Gone(process) => format!("process {} is gone", process.pid),
         ErrorResponse::Unsupported(text) | ErrorResponse::Failed(text) => text,
     })
@@ -609,13 +562,9 @@ async fn send(to: &mut (impl AsyncWrite + Unpin), line: &[u8]) -> std::io::Resul
     to.flush().await
 }
 
-fn request_line(id: u64, message: &Message) -> Option<Vec<u8>> {
-    let request = match message.clone() {
-        Message::Agent(command) => AnyRequest::Ask(Request { id, ask: command }),
-        Message::Disk(disk) => AnyRequest::Disk { id, disk },
-        Message::Usage(usage) => AnyRequest::Usage { id, usage },
-    };
-    let mut line = serde_json::to_vec(&request).ok()?;
+fn request_line(id: u64, command: &AgentCommand) -> Option<Vec<u8>> {
+    let command = command.clone();
+    let mut line = serde_json::to_vec(&Request { id, command }).ok()?;
     line.push(b'\n');
     Some(line)
 }
@@ -649,7 +598,7 @@ async fn serve_connection(mut connection: Connection, shared: &Shared) -> String
                 Ok(reply) => reply,
                 Err(why) => return why,
             };
-            if let (0, Ok(AgentResponse::Clock(clocks))) = (reply.id, &reply.answer)
+            if let (0, Ok(AgentResponse::Clock(clocks))) = (reply.id, &reply.response)
                 && let Some(sent_at) = lock(&heartbeat_sent_at).take()
             {
                 lock(&shared.clocks).add(sent_at, clocks);

@@ -48,7 +48,10 @@ impl Agent {
 
     async fn greet_as(&mut self, pid: i32, is_first: bool) {
         let hello = self.next().await;
-        assert!(matches!(hello.ask, AgentCommand::Hello { .. }), "{hello:?}");
+        assert!(
+            matches!(hello.command, AgentCommand::Hello { .. }),
+            "{hello:?}"
+        );
         let facts = Facts {
             version: VERSION,
             pid,
@@ -83,7 +86,7 @@ impl Agent {
         let mut line = serde_json::to_vec(&Reply {
             id,
             at_ns,
-            answer: response,
+            response,
         })
         .unwrap();
         line.push(b'\n');
@@ -112,7 +115,7 @@ async fn replies_are_matched_to_requests_in_any_order() {
     let responding = async {
         // The two requests may be sent in either order.
         let (mut clock, mut counters) = (agent.request().await, agent.request().await);
-        if matches!(clock.ask, AgentCommand::Counters) {
+        if matches!(clock.command, AgentCommand::Counters) {
             (clock, counters) = (counters, clock);
         }
         agent.reply(counters.id, Ok(AgentResponse::Number(2))).await;
@@ -147,7 +150,10 @@ async fn a_lost_connection_is_restored_and_requests_are_resent() {
         // A replacement agent is initialized before it receives any other request.
         second.greet(8).await;
         let value = second.next().await;
-        assert!(matches!(value.ask, AgentCommand::HealLinks), "{value:?}");
+        assert!(
+            matches!(value.command, AgentCommand::HealLinks),
+            "{value:?}"
+        );
         second.reply(0, Ok(AgentResponse::Done)).await;
         let resent = second.request().await;
         second.reply(resent.id, Ok(AgentResponse::Number(5))).await;

@@ -8,7 +8,7 @@ use crate::disk::{
 };
 use crate::process::lock;
 use crate::{Error, Process, Result, files};
-use futures::future::{BoxFuture, FutureExt};
+use futures::future::FutureExt;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, unshare};
 use serde::de::DeserializeOwned;
@@ -29,9 +29,8 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum DiskCommand {
-    /// Sets the disk fault.
     SetFault(DiskFault),
-    Met,
+    AffectedRequests,
     Probe,
     LosePower,
     Tear(TornWrite),
@@ -40,22 +39,10 @@ pub enum DiskCommand {
     Corrupt {
         seed: u64,
         /// Number of positions to corrupt.
-        places: usize,
+        count: usize,
         files: BTreeSet<PathBuf>,
     },
     Repair(Vec<Flip>),
-}
-
-/// A call of a method of [`Disk`] that [`DiskCommand`] lacks. Repeating it after a lost reply is harmless.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct DiskRequest {
-    directory: PathBuf,
-    method: Method,
-}
-
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-enum Method {
     /// Replaces the disk by one with this bandwidth and latency.
     MountThrottled(Option<u64>, Duration),
     Unmount,
@@ -79,12 +66,26 @@ enum Method {
     ExternalFile(Option<Process>, Vec<String>),
 }
 
+impl DiskCommand {
+    /// Returns whether a second execution would change the disk again, as flipping a bit twice would restore it.
+    fn is_executed_once(&self) -> bool {
+        matches!(
+            self,
+            Self::SetFault(_)
+                | Self::LosePower
+                | Self::Tear(_)
+                | Self::Corrupt { .. }
+                | Self::Repair(_)
+        )
+    }
+}
+
 /// The agent's side of a remote disk.
 pub struct AgentDisk {
     /// Why this machine cannot have a simulated disk, if it cannot.
     pub obstacle: Option<String>,
     mounted: Mutex<Option<(PathBuf, Arc<dyn Disk>)>>,
-    /// Responses by request key, so that a retry is not executed twice. Flipping a bit twice would restore it.
+    /// The responses to the commands that are executed once, by request key.
     responses: Mutex<BTreeMap<u64, Json>>,
 }
 
@@ -107,27 +108,43 @@ impl AgentDisk {
         }
     }
 
-    /// Mounts the disk over the directory if necessary, and executes the request. Blocks.
-    pub fn execute_command(
-        &self,
-        directory: PathBuf,
-        key: u64,
-        order: DiskCommand,
-    ) -> Result<Json> {
-        let disk = self.mounted(directory)?;
-        if let DiskCommand::Probe = order {
-            return Ok(json!(
-                disk.probe()
-                    .map_err(|error| error.raw_os_error().unwrap_or(nix::libc::EIO))
-            ));
+    /// Executes a command, unless it must not be repeated and its key is known. Blocks.
+    pub fn execute(&self, directory: PathBuf, key: u64, command: DiskCommand) -> Result<Json> {
+        if !command.is_executed_once() {
+            return self.call(directory, command);
         }
         let mut responses = lock(&self.responses);
         if let Some(response) = responses.get(&key) {
             return Ok(response.clone());
         }
-        let response = match order {
+        let response = self.call(directory, command)?;
+        responses.insert(key, response.clone());
+        Ok(response)
+    }
+
+    /// Mounts the disk over the directory if necessary, and calls the command's method.
+    fn call(&self, directory: PathBuf, command: DiskCommand) -> Result<Json> {
+        if let DiskCommand::MountThrottled(..) | DiskCommand::Unmount = command {
+            self.unmount();
+            // The next disk counts its keys from the start.
+            lock(&self.responses).clear();
+        }
+        let disk = match command {
+            DiskCommand::Unmount => return Ok(Json::Null),
+            DiskCommand::MountThrottled(bytes_per_s, latency) => self
+                .mounted(directory, |directory| {
+                    crate::disk::mount_throttled(directory, bytes_per_s, latency)
+                })?,
+            _ => self.mounted(directory, crate::disk::mount)?,
+        };
+        Ok(match command {
+            DiskCommand::MountThrottled(..) | DiskCommand::Unmount => Json::Null,
             DiskCommand::SetFault(fault) => json!(disk.set_fault(fault)),
-            DiskCommand::Met | DiskCommand::Probe => json!(disk.affected_requests()),
+            DiskCommand::AffectedRequests => json!(disk.affected_requests()),
+            DiskCommand::Probe => json!(
+                disk.probe()
+                    .map_err(|error| error.raw_os_error().unwrap_or(nix::libc::EIO))
+            ),
             DiskCommand::LosePower => json!(disk.lose_power()?),
             DiskCommand::Tear(tear) => json!(disk.tear(tear)?),
             DiskCommand::Files => {
@@ -137,64 +154,36 @@ impl AgentDisk {
                 })?;
                 json!(files)
             }
-            DiskCommand::Corrupt {
-                seed,
-                places: count,
-                files,
-            } => json!(disk.corrupt(seed, count, &|file| files.contains(file))?),
+            DiskCommand::Corrupt { seed, count, files } => {
+                json!(disk.corrupt(seed, count, &|file| files.contains(file))?)
+            }
             DiskCommand::Repair(flips) => json!(disk.repair(&flips)?),
-        };
-        responses.insert(key, response.clone());
-        Ok(response)
-    }
-
-    /// Mounts the disk if necessary, and executes the request. Blocks.
-    pub fn execute(&self, request: DiskRequest) -> Result<Json> {
-        if let Method::MountThrottled(..) | Method::Unmount = request.method {
-            self.unmount();
-            // The next disk counts its keys from the start.
-            lock(&self.responses).clear();
-        }
-        let disk = match request.method {
-            Method::Unmount => return Ok(Json::Null),
-            Method::MountThrottled(bytes_per_s, latency) => self
-                .mounted_with(request.directory, |directory| {
-                    crate::disk::mount_throttled(directory, bytes_per_s, latency)
-                })?,
-            _ => self.mounted(request.directory)?,
-        };
-        Ok(match request.method {
-            Method::MountThrottled(..) | Method::Unmount => Json::Null,
-            Method::FinishSetup => json!(disk.finish_setup()?),
-            Method::StopWriteback => json!(disk.stop_writeback()?),
-            Method::Activity => json!(disk.activity()?),
-            Method::Points => json!(disk.points()?),
-            Method::Arm(points) => json!(disk.arm(&points)?),
-            Method::ArmAllExcept(points) => json!(disk.arm_all_except(&points)?),
-            Method::Skip(passes) => json!(disk.skip(passes)?),
-            Method::DrainPoints => json!(disk.drain_points()?),
-            Method::UnsyncedFiles => json!(disk.unsynced_files()?),
-            Method::Frozen => json!(disk.frozen()?),
-            Method::Act(action) => json!(disk.act(action)?),
-            Method::SetFilesystem(filesystem, seed) => {
+            DiskCommand::FinishSetup => json!(disk.finish_setup()?),
+            DiskCommand::StopWriteback => json!(disk.stop_writeback()?),
+            DiskCommand::Activity => json!(disk.activity()?),
+            DiskCommand::Points => json!(disk.points()?),
+            DiskCommand::Arm(points) => json!(disk.arm(&points)?),
+            DiskCommand::ArmAllExcept(points) => json!(disk.arm_all_except(&points)?),
+            DiskCommand::Skip(passes) => json!(disk.skip(passes)?),
+            DiskCommand::DrainPoints => json!(disk.drain_points()?),
+            DiskCommand::UnsyncedFiles => json!(disk.unsynced_files()?),
+            DiskCommand::Frozen => json!(disk.frozen()?),
+            DiskCommand::Act(action) => json!(disk.act(action)?),
+            DiskCommand::SetFilesystem(filesystem, seed) => {
                 json!(disk.set_filesystem(filesystem, seed)?)
             }
-            Method::AddSyncs(points) => json!(disk.add_syncs(&points)?),
-            Method::WriteBackNames => json!(disk.write_back_names()?),
-            Method::LostOperations => json!(disk.lost_operations()?),
-            Method::Refusals => json!(disk.refusals()?),
-            Method::ExternalLinks => json!(disk.external_links()?),
-            Method::ExternalFile(server, scratch) => {
+            DiskCommand::AddSyncs(points) => json!(disk.add_syncs(&points)?),
+            DiskCommand::WriteBackNames => json!(disk.write_back_names()?),
+            DiskCommand::LostOperations => json!(disk.lost_operations()?),
+            DiskCommand::Refusals => json!(disk.refusals()?),
+            DiskCommand::ExternalLinks => json!(disk.external_links()?),
+            DiskCommand::ExternalFile(server, scratch) => {
                 json!(disk.external_file(server.as_ref(), &scratch)?)
             }
         })
     }
 
-    fn mounted(&self, directory: PathBuf) -> Result<Arc<dyn Disk>> {
-        self.mounted_with(directory, crate::disk::mount)
-    }
-
-    fn mounted_with(
+    fn mounted(
         &self,
         directory: PathBuf,
         mount: impl FnOnce(&Path) -> Result<Arc<dyn Disk>>,
@@ -235,8 +224,8 @@ pub(super) struct RemoteDisk {
     channel: Arc<Channel>,
     runtime: Handle,
     next_key: AtomicU64,
-    /// The last [`Method::SetFilesystem`], which a new agent needs too.
-    filesystem: Mutex<Option<Method>>,
+    /// The last [`DiskCommand::SetFilesystem`], which a new agent needs too.
+    filesystem: Mutex<Option<DiskCommand>>,
     /// Whether it is unmounted when it is dropped, instead of with its agent.
     is_temporary: bool,
 }
@@ -260,30 +249,24 @@ impl RemoteDisk {
         bytes_per_s: Option<u64>,
         latency: Duration,
     ) -> Result<Self> {
-        let request = DiskRequest {
-            directory: directory.clone(),
-            method: Method::MountThrottled(bytes_per_s, latency),
-        };
-        channel.request_disk(request, TIMEOUT).await?;
         let mut disk = Self::new(directory, channel);
+        disk.send(DiskCommand::MountThrottled(bytes_per_s, latency))
+            .await?;
         disk.is_temporary = true;
         Ok(disk)
     }
 
     /// Mounts the disk unless it is already mounted. This is needed again after the agent has been replaced.
     pub async fn mount(&self) -> Result<()> {
-        self.send_command(DiskCommand::Met).await?;
+        self.send(DiskCommand::AffectedRequests).await?;
         let filesystem = lock(&self.filesystem).clone();
-        if let Some(method) = filesystem {
-            let directory = self.directory.clone();
-            self.channel
-                .request_disk(DiskRequest { directory, method }, TIMEOUT)
-                .await?;
+        if let Some(command) = filesystem {
+            self.send(command).await?;
         }
         Ok(())
     }
 
-    async fn send_command(&self, order: DiskCommand) -> Result<Json> {
+    async fn send(&self, command: DiskCommand) -> Result<Json> {
         let (directory, key) = (
             self.directory.clone(),
             self.next_key.fetch_add(1, Ordering::Relaxed),
@@ -294,31 +277,16 @@ impl RemoteDisk {
             AgentCommand::Disk {
                 directory,
                 key,
-                order
+                command
             },
             TIMEOUT
         )
     }
 
-    fn wait<T>(&self, response: BoxFuture<'_, T>) -> T {
-        tokio::task::block_in_place(|| self.runtime.block_on(response))
-    }
-
-    fn order<T: DeserializeOwned>(&self, order: DiskCommand) -> Result<T> {
-        let response = self.wait(self.send_command(order).boxed())?;
+    fn call<T: DeserializeOwned>(&self, command: DiskCommand) -> Result<T> {
+        let response = self.send(command).boxed();
+        let response = tokio::task::block_in_place(|| self.runtime.block_on(response))?;
         serde_json::from_value(response).map_err(|_| self.channel.unexpected_response())
-    }
-
-    fn call<T: DeserializeOwned>(&self, method: Method) -> Result<T> {
-        let directory = self.directory.clone();
-        let response = self
-            .channel
-            .request_disk(DiskRequest { directory, method }, TIMEOUT);
-        match self.wait(response.boxed())? {
-            AgentResponse::Disk(value) => serde_json::from_value(value).ok(),
-            _ => None,
-        }
-        .ok_or_else(|| self.channel.unexpected_response())
     }
 }
 
@@ -326,7 +294,7 @@ impl Drop for RemoteDisk {
     fn drop(&mut self) {
         if self.is_temporary
             && !self.channel.is_closed()
-            && let Err(error) = self.call::<()>(Method::Unmount)
+            && let Err(error) = self.call::<()>(DiskCommand::Unmount)
         {
             tracing::warn!(%error, "cannot unmount a remote disk");
         }
@@ -336,112 +304,111 @@ impl Drop for RemoteDisk {
 impl Disk for RemoteDisk {
     fn set_fault(&self, fault: DiskFault) {
         // The probe that follows detects a failure.
-        if let Err(error) = self.order::<()>(DiskCommand::SetFault(fault)) {
+        if let Err(error) = self.call::<()>(DiskCommand::SetFault(fault)) {
             tracing::warn!(%error, ?fault, "cannot set the fault of a remote disk");
         }
     }
 
     fn affected_requests(&self) -> u64 {
-        self.order(DiskCommand::Met).unwrap_or_default()
+        self.call(DiskCommand::AffectedRequests).unwrap_or_default()
     }
 
     fn probe(&self) -> io::Result<Duration> {
-        match self.order::<std::result::Result<_, i32>>(DiskCommand::Probe) {
+        match self.call::<std::result::Result<_, i32>>(DiskCommand::Probe) {
             Ok(probed) => probed.map_err(io::Error::from_raw_os_error),
             Err(error) => Err(io::Error::new(io::ErrorKind::NotConnected, error)),
         }
     }
 
     fn lose_power(&self) -> Result<u64> {
-        self.order(DiskCommand::LosePower)
+        self.call(DiskCommand::LosePower)
     }
 
     fn tear(&self, tear: TornWrite) -> Result<(u64, u64)> {
-        self.order(DiskCommand::Tear(tear))
+        self.call(DiskCommand::Tear(tear))
     }
 
     fn corrupt(&self, seed: u64, count: usize, among: &dyn Fn(&Path) -> bool) -> Result<Vec<Flip>> {
-        let mut files: BTreeSet<PathBuf> = self.order(DiskCommand::Files)?;
+        let mut files: BTreeSet<PathBuf> = self.call(DiskCommand::Files)?;
         files.retain(|file| among(file));
-        self.order(DiskCommand::Corrupt {
-            seed,
-            places: count,
-            files,
-        })
+        self.call(DiskCommand::Corrupt { seed, count, files })
     }
 
     fn repair(&self, flips: &[Flip]) -> Result<()> {
-        self.order(DiskCommand::Repair(flips.to_vec()))
+        self.call(DiskCommand::Repair(flips.to_vec()))
     }
 
     fn finish_setup(&self) -> Result<()> {
-        self.call(Method::FinishSetup)
+        self.call(DiskCommand::FinishSetup)
     }
 
     fn stop_writeback(&self) -> Result<()> {
-        self.call(Method::StopWriteback)
+        self.call(DiskCommand::StopWriteback)
     }
 
-    fn activity(&self) -> Result<Option<Activity>> {
-        self.call(Method::Activity)
+    fn activity(&self) -> Result<Activity> {
+        self.call(DiskCommand::Activity)
     }
 
     fn points(&self) -> Result<BTreeMap<Point, u64>> {
-        self.call(Method::Points)
+        self.call(DiskCommand::Points)
     }
 
     fn arm(&self, points: &[Point]) -> Result<()> {
-        self.call(Method::Arm(points.to_vec()))
+        self.call(DiskCommand::Arm(points.to_vec()))
     }
 
     fn arm_all_except(&self, points: &[Point]) -> Result<()> {
-        self.call(Method::ArmAllExcept(points.to_vec()))
+        self.call(DiskCommand::ArmAllExcept(points.to_vec()))
     }
 
     fn skip(&self, passes: u64) -> Result<()> {
-        self.call(Method::Skip(passes))
+        self.call(DiskCommand::Skip(passes))
     }
 
     fn drain_points(&self) -> Result<Vec<(Point, u64)>> {
-        self.call(Method::DrainPoints)
+        self.call(DiskCommand::DrainPoints)
     }
 
     fn unsynced_files(&self) -> Result<Vec<(String, bool)>> {
-        self.call(Method::UnsyncedFiles)
+        self.call(DiskCommand::UnsyncedFiles)
     }
 
     fn frozen(&self) -> Result<Option<Freeze>> {
-        self.call(Method::Frozen)
+        self.call(DiskCommand::Frozen)
     }
 
     fn act(&self, action: PointAction) -> Result<()> {
-        self.call(Method::Act(action))
+        self.call(DiskCommand::Act(action))
     }
 
     fn set_filesystem(&self, filesystem: Filesystem, seed: u64) -> Result<()> {
-        let method = Method::SetFilesystem(filesystem, seed);
-        *lock(&self.filesystem) = Some(method.clone());
-        self.call(method)
+        let command = DiskCommand::SetFilesystem(filesystem, seed);
+        *lock(&self.filesystem) = Some(command.clone());
+        self.call(command)
     }
 
     fn add_syncs(&self, points: &[Point]) -> Result<()> {
-        self.call(Method::AddSyncs(points.to_vec()))
+        self.call(DiskCommand::AddSyncs(points.to_vec()))
     }
 
+    /// Another machine may really be reset, so its syncs stay.
+    fn skip_real_syncs(&self) {}
+
     fn write_back_names(&self) -> Result<()> {
-        self.call(Method::WriteBackNames)
+        self.call(DiskCommand::WriteBackNames)
     }
 
     fn lost_operations(&self) -> Result<Vec<String>> {
-        self.call(Method::LostOperations)
+        self.call(DiskCommand::LostOperations)
     }
 
     fn refusals(&self) -> Result<Vec<Refusal>> {
-        self.call(Method::Refusals)
+        self.call(DiskCommand::Refusals)
     }
 
     fn external_links(&self) -> Result<Vec<ExternalLink>> {
-        self.call(Method::ExternalLinks)
+        self.call(DiskCommand::ExternalLinks)
     }
 
     fn external_file(
@@ -449,6 +416,6 @@ impl Disk for RemoteDisk {
         server: Option<&Process>,
         scratch: &[String],
     ) -> Result<Option<String>> {
-        self.call(Method::ExternalFile(server.cloned(), scratch.to_vec()))
+        self.call(DiskCommand::ExternalFile(server.cloned(), scratch.to_vec()))
     }
 }

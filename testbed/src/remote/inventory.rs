@@ -211,21 +211,6 @@ impl Home {
     }
 }
 
-/// Parses a list of machines: an inventory, or an ssh configuration if it begins with `Host`. `origin` names the file
-/// in errors.
-pub fn read(text: &str, origin: &str, home: &Home) -> Result<Vec<Login>> {
-    let lines = text.lines().map(str::trim);
-    let first = lines
-        .filter(|line| !line.is_empty() && !line.starts_with('#'))
-        .find_map(|line| line.split_once([' ', '\t', '=']));
-    match first {
-        Some((word, _)) if word.eq_ignore_ascii_case("host") => {
-            parse_ssh_config(text, origin, home)
-        }
-        _ => parse(text, origin, home),
-    }
-}
-
 /// Parses a list of machines in any format: an inventory, an ssh configuration, or one host in each line.
 pub fn read_machines(text: &str, origin: &str, home: &Home) -> Result<Vec<Machine>> {
     let is_yaml = text.lines().any(|line| {
@@ -246,13 +231,6 @@ pub fn read_machines(text: &str, origin: &str, home: &Home) -> Result<Vec<Machin
     };
     check_distinct(&machines).map_err(|what| Error::Failed(format!("{origin}: {what}")))?;
     Ok(machines)
-}
-
-/// Parses an inventory. `origin` names the file in errors.
-pub fn parse(text: &str, origin: &str, home: &Home) -> Result<Vec<Login>> {
-    let machines = parse_machines(text, origin, home)?;
-    check_distinct(&machines).map_err(|what| Error::Failed(format!("{origin}: {what}")))?;
-    Ok(machines.into_iter().map(|machine| machine.login).collect())
 }
 
 fn parse_machines(text: &str, origin: &str, home: &Home) -> Result<Vec<Machine>> {
@@ -400,12 +378,14 @@ mod tests {
     }
 
     fn refused(text: &str) -> String {
-        parse(text, "hosts.yaml", &home()).unwrap_err().to_string()
+        read_machines(text, "hosts.yaml", &home())
+            .unwrap_err()
+            .to_string()
     }
 
     #[test]
     fn host_settings_override_the_defaults_which_override_those_of_ssh() {
-        let logins = parse(
+        let logins = read(
             "defaults: {user: debian, port: 2222}\n\
              hosts:\n\
              - {host: a.example, address: 10.0.0.1, keep-program: true}\n\
@@ -460,6 +440,11 @@ mod tests {
         assert!(refused("hosts: [{host: a, dir: /a/../..}]").contains("n1: dir: /a/../.. is"));
         assert!(refused("hosts: [{host: a, colour: red}]").contains("colour"));
         assert!(refused("defaults: {host: a}\nhosts: [{host: b}]").contains("defaults: host"));
+    }
+
+    fn read(text: &str, origin: &str, home: &Home) -> Result<Vec<Login>> {
+        let machines = read_machines(text, origin, home)?;
+        Ok(machines.into_iter().map(|machine| machine.login).collect())
     }
 
     #[test]

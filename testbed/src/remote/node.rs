@@ -2,7 +2,7 @@
 
 use super::channel::{AgentId, Channel, request_as};
 use super::disk::RemoteDisk;
-use super::protocol::{AgentCommand, AgentResponse, MAX_READ_BYTES, Start, UsageRequest};
+use super::protocol::{AgentCommand, AgentResponse, MAX_READ_BYTES, Start};
 use super::{ClockOffset, Member, RESPONSE_TIMEOUT, RemoteNetwork};
 use crate::disk::Disk;
 use crate::process::device_writes::WriteCounters;
@@ -292,17 +292,27 @@ impl Node for RemoteNode {
     }
 
     async fn memory(&self, process: &Process) -> Result<u64> {
-        let request = UsageRequest::Memory {
-            server: process.clone(),
-        };
-        self.channel.request_usage(request, QUICK_TIMEOUT).await
+        let server = process.clone();
+        match self
+            .channel
+            .try_request(AgentCommand::Memory { server }, QUICK_TIMEOUT)
+            .await?
+        {
+            AgentResponse::Number(bytes) => Ok(bytes),
+            _ => Err(self.channel.unexpected_response()),
+        }
     }
 
     async fn activity(&self, server: &Process) -> Result<process::usage::Activity> {
-        let request = UsageRequest::Activity {
-            server: server.clone(),
-        };
-        self.channel.request_usage(request, RESPONSE_TIMEOUT).await
+        let server = server.clone();
+        match self
+            .channel
+            .try_request(AgentCommand::Activity { server }, RESPONSE_TIMEOUT)
+            .await?
+        {
+            AgentResponse::Activity(activity) => Ok(activity),
+            _ => Err(self.channel.unexpected_response()),
+        }
     }
 
     async fn write_counters(
@@ -310,17 +320,20 @@ impl Node for RemoteNode {
         server: &Process,
         directory: &Path,
     ) -> Result<Option<WriteCounters>> {
-        let request = UsageRequest::WriteCounters {
+        let command = AgentCommand::WriteCounters {
             server: server.clone(),
             directory: directory.to_owned(),
         };
-        self.channel.request_usage(request, FILE_TIMEOUT).await
+        match self.channel.try_request(command, FILE_TIMEOUT).await? {
+            AgentResponse::WriteCounters(counters) => Ok(counters),
+            _ => Err(self.channel.unexpected_response()),
+        }
     }
 
     async fn cpu_time(&self, process: &Process) -> Result<Duration> {
         let process = process.clone();
         let nanoseconds = self
-            .number(AgentCommand::ProcessorTime { process }, QUICK_TIMEOUT)
+            .number(AgentCommand::CpuTime { process }, QUICK_TIMEOUT)
             .await?;
         Ok(Duration::from_nanos(nanoseconds))
     }

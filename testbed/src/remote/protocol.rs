@@ -1,6 +1,7 @@
 //! The protocol between controller and agent: one JSON document per line. Requests have ids, and replies may arrive in
 //! any order.
 
+use crate::process::{device_writes::WriteCounters, usage::Activity};
 use crate::{Error, LinkCounters, LinkQuality, NodeId, Process, ProcessState, Signal};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -9,7 +10,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 /// The protocol version. Both sides must have the same one.
-pub const VERSION: u32 = 5;
+pub const VERSION: u32 = 6;
 
 /// Interval between the controller's heartbeats, which the agent acknowledges. A side that is silent for
 /// [`MAX_SILENCE`] is considered dead, even if the connection stays open.
@@ -25,58 +26,12 @@ pub const MAX_LINE_BYTES: usize = 1 << 20;
 /// Maximum number of bytes in one read of a file. They fit into a line when encoded in Base64.
 pub const MAX_READ_BYTES: u64 = 512 << 10;
 
+/// A line that a controller sends. The names in it and in a [`Reply`] never change, so that any two builds can compare their versions.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Request {
     pub id: u64,
-    /// The command to execute.
-    pub ask: AgentCommand,
-}
-
-/// Any line that a controller sends.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(untagged)]
-pub enum AnyRequest {
-    /// A request for the agent itself.
-    Ask(Request),
-    /// A disk request, whose response is [`AgentResponse::Disk`].
-    Disk {
-        id: u64,
-        disk: super::disk::DiskRequest,
-    },
-    /// A request for the resource usage of a server. Its response is JSON in [`AgentResponse::Disk`].
-    Usage { id: u64, usage: UsageRequest },
-}
-
-/// The methods of [`Node`](crate::Node) that measure a server with all its processes.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum UsageRequest {
-    Memory { server: Process },
-    Activity { server: Process },
-    WriteCounters { server: Process, directory: PathBuf },
-}
-
-impl UsageRequest {
-    /// Measures on this machine. It blocks.
-    pub fn execute(self) -> serde_json::Value {
-        use crate::process::{device_writes::WriteCounters, usage};
-        match self {
-            Self::Memory { server } => usage::memory(&server).into(),
-            Self::Activity { server } => serde_json::json!(usage::Activity::read(&server)),
-            Self::WriteCounters { server, directory } => {
-                serde_json::json!(WriteCounters::read(&server, &directory))
-            }
-        }
-    }
-}
-
-impl AnyRequest {
-    /// Returns the id that the reply must carry.
-    pub fn id(&self) -> u64 {
-        match self {
-            Self::Ask(Request { id, .. }) | Self::Disk { id, .. } | Self::Usage { id, .. } => *id,
-        }
-    }
+    #[serde(rename = "ask")]
+    pub command: AgentCommand,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -85,8 +40,8 @@ pub struct Reply {
     pub id: u64,
     /// Completion time on the machine's monotonic clock.
     pub at_ns: u64,
-    /// The response, or the error.
-    pub answer: Result<AgentResponse, ErrorResponse>,
+    #[serde(rename = "answer")]
+    pub response: Result<AgentResponse, ErrorResponse>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -126,9 +81,19 @@ pub enum AgentCommand {
     Resident {
         process: Process,
     },
-    /// Returns the CPU time of a process.
-    ProcessorTime {
+    CpuTime {
         process: Process,
+    },
+    /// Returns the resident bytes of a server with all its processes.
+    Memory {
+        server: Process,
+    },
+    Activity {
+        server: Process,
+    },
+    WriteCounters {
+        server: Process,
+        directory: PathBuf,
     },
     Write {
         path: PathBuf,
@@ -143,11 +108,10 @@ pub enum AgentCommand {
     RemoveDir {
         path: PathBuf,
     },
-    /// Reads up to `most` bytes of a file, starting at `offset`, or the end of the file if there is no offset.
+    /// Reads up to `max_bytes` of a file, starting at `offset`, or the end of the file if there is no offset.
     Read {
         path: PathBuf,
         offset: Option<u64>,
-        /// Maximum number of bytes to read.
         max_bytes: u64,
     },
     Bytes {
@@ -156,10 +120,9 @@ pub enum AgentCommand {
     /// Sends a request to the disk over this directory, mounting it if necessary. A request with a repeated key is not
     /// executed again.
     Disk {
-        /// The disk's directory.
         directory: PathBuf,
         key: u64,
-        order: super::disk::DiskCommand,
+        command: super::disk::DiskCommand,
     },
     /// Fails with the reason if this machine cannot have a simulated disk.
     HasDisks,
@@ -190,6 +153,19 @@ pub enum AgentCommand {
     },
     /// Kills all started processes, removes all firewall rules, and shuts the agent down.
     Leave,
+}
+
+impl AgentCommand {
+    /// Returns whether it normally terminates a process.
+    pub(super) fn terminates_process(&self) -> bool {
+        matches!(
+            self,
+            Self::Signal {
+                signal: Signal::Kill | Signal::Terminate,
+                ..
+            }
+        )
+    }
 }
 
 /// A program to start.
@@ -242,6 +218,8 @@ pub enum AgentResponse {
     /// File content in Base64.
     Bytes(String),
     Yes(bool),
+    Activity(Activity),
+    WriteCounters(Option<WriteCounters>),
     /// The return value of a disk request.
     Disk(serde_json::Value),
     /// The port of the probe socket.
@@ -346,7 +324,7 @@ mod tests {
         };
         let request = Request {
             id: 3,
-            ask: AgentCommand::AwaitState {
+            command: AgentCommand::AwaitState {
                 process,
                 state: ProcessState::Gone,
                 limit: Duration::from_millis(1500),

@@ -313,16 +313,17 @@ fn now_s() -> i64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::remote::inventory::{Home, parse};
+    use crate::remote::inventory::{Home, read_machines};
 
     fn login() -> Login {
         let home = Home {
             user: "me".into(),
             directory: "/home/me".into(),
         };
-        parse("hosts: [{host: a.example}]", "hosts.yaml", &home)
+        read_machines("hosts: [{host: a.example}]", "hosts.yaml", &home)
             .unwrap()
             .remove(0)
+            .login
     }
 
     fn refused(text: &str) -> String {

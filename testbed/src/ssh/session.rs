@@ -352,7 +352,10 @@ mod tests {
             directory: directory.path().into(),
         };
         let hosts = "hosts: [{host: a, known_hosts: ~/known}]";
-        let login = inventory::parse(hosts, "hosts", &home).unwrap().remove(0);
+        let login = inventory::read_machines(hosts, "hosts", &home)
+            .unwrap()
+            .remove(0)
+            .login;
         let check = |host_keys, key: &[u8]| {
             let login = Login {
                 host_keys,

@@ -71,7 +71,8 @@ pub async fn open(
 ) -> Result<Arc<dyn Environment>, Box<dyn std::error::Error + Send + Sync>> {
     let lab = PathBuf::from(std::env::var_os("LAB").ok_or("LAB is not set")?);
     let text = std::fs::read_to_string(lab.join("hosts.yaml"))?;
-    let mut logins = inventory::parse(&text, "hosts.yaml", &Home::here())?;
+    let machines = inventory::read_machines(&text, "hosts.yaml", &Home::here())?;
+    let mut logins = Vec::from_iter(machines.into_iter().map(|machine| machine.login));
     // Otherwise, uploads take most of the time of each case.
     for login in &mut logins {
         login.keep_program = true;

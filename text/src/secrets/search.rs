@@ -19,7 +19,7 @@ const MAX_WORD_BYTES: usize = 20;
 /// Letters and punctuation up to this length may be one of shakedown's own names, such as `power-loss`.
 const MAX_NAME_BYTES: usize = 12;
 /// Minimum length of the start or the end of a secret that is recognized beside an ellipsis.
-const MIN_PIECE_BYTES: usize = 6;
+const MIN_FRAGMENT_BYTES: usize = 6;
 /// The same for a start that is also the start of a word.
 const MIN_START_BYTES: usize = 3;
 /// Maximum length of the quotes, signs and spaces between a label and its value.
@@ -112,7 +112,7 @@ impl Secret {
         }
         let mut groups: BTreeMap<Vec<u8>, Vec<String>> = BTreeMap::new();
         for form in forms.into_iter().filter(|form| !form.is_empty()) {
-            let start = &form.as_bytes()[..form.len().min(MIN_PIECE_BYTES)];
+            let start = &form.as_bytes()[..form.len().min(MIN_FRAGMENT_BYTES)];
             groups.entry(start.to_vec()).or_default().push(form);
         }
         let with_finder = |(start, forms): (Vec<u8>, _)| (Finder::new(&start).into_owned(), forms);
@@ -176,7 +176,7 @@ impl Secret {
     /// Returns the words before an ellipsis that are too short a start of it for its finders.
     fn short_starts_before_ellipses(&self, text: &[u8]) -> Vec<Range<usize>> {
         let start_before = |end: usize| {
-            let ranges = (MIN_START_BYTES..MIN_PIECE_BYTES)
+            let ranges = (MIN_START_BYTES..MIN_FRAGMENT_BYTES)
                 .filter_map(|length| Some(end.checked_sub(length)?..end));
             let mut words =
                 ranges.filter(|range| !text[..range.start].last().is_some_and(is_in_word));
@@ -196,8 +196,8 @@ impl Secret {
             let ends = self
                 .all_forms()
                 .flat_map(|form| (1..form.len()).map(move |at| &form[at..]));
-            let ends =
-                ends.filter(|end| end.len() >= MIN_PIECE_BYTES && text[start..].starts_with(end));
+            let ends = ends
+                .filter(|end| end.len() >= MIN_FRAGMENT_BYTES && text[start..].starts_with(end));
             Some(start..start + ends.map(<[u8]>::len).max()?)
         };
         let starts = memmem::find_iter(text, "...]").map(|at| at + "...]".len());

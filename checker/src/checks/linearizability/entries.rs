@@ -10,10 +10,10 @@ use super::prefixes::Strings;
 use super::schedule::Schedule;
 use super::search::SearchOutcome;
 use crate::history::Operation;
+pub use crate::linearizability::procedures::NO_DEADLINE;
+use crate::linearizability::procedures::each_span;
+pub(crate) use crate::linearizability::procedures::position;
 use crate::model::{Footprint, Model, OperationClass};
-pub use crate::special::NO_DEADLINE;
-use crate::special::each_span;
-pub(crate) use crate::special::position;
 use crate::{Op, Ret, Value};
 use rustc_hash::FxHashMap;
 

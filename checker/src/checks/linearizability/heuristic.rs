@@ -1,12 +1,12 @@
-//! Runs a model's own heuristic search ([`guided`](crate::guided)) before the general search.
+//! Runs a model's own heuristic search ([`guided`](crate::linearizability::heuristics)) before the general search.
 
 use super::Linearizable;
 use super::entries::position;
 use super::search::{Limits, SearchOutcome, SearchResult};
 use crate::explain::traces::Traces;
 use crate::explain::verify::linearization;
-use crate::guided::{BYTES_PER_OPERATION, Effort};
 use crate::history::Operation;
+use crate::linearizability::heuristics::{BYTES_PER_OPERATION, Effort};
 use crate::model::Model;
 
 /// Minimum number of operations for which a short first attempt, and a search for a violation where it stalls, precede

@@ -5,8 +5,8 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | [`special`](crate::special) | decides some data types without a search |
-//! | `heuristic` | runs the model's own heuristic search first, if it has one |
+//! | `procedures` | decides some data types without a search |
+//! | `heuristic`, `heuristics` | runs the model's own heuristic search first, if it has one |
 //! | `entries` | the operations of an object that took effect or may have |
 //! | `look_ahead`, `zones`, `chains`, `overwritten` | preprocess single-value objects, which often decides them |
 //! | `schedule` | which entries can take effect at each point |
@@ -26,6 +26,7 @@ mod depth;
 mod entries;
 pub(crate) mod explain;
 mod heuristic;
+pub(crate) mod heuristics;
 mod look_ahead;
 mod memo;
 mod moves;
@@ -33,6 +34,7 @@ mod online;
 mod overwritten;
 mod planted;
 mod prefixes;
+pub(crate) mod procedures;
 mod schedule;
 pub(crate) mod search;
 mod second_opinion;
@@ -49,8 +51,8 @@ pub use online::OnlineLinearizable;
 use crate::explain::sequential::Sequential;
 use crate::explain::traces::Traces;
 use crate::history::Operation;
+use crate::linearizability::procedures::Decision;
 use crate::model::{Model, Register, is_register_op};
-use crate::special::Decision;
 use crate::verdict::{Budget, Checker, OnlineChecker, Validity, Verdict};
 use crate::{History, Key, Op, Ret, UnknownReason, stats};
 use entries::{Entries, NO_DEADLINE, position};

@@ -54,20 +54,7 @@ pub fn run(args: &Accept) -> Result<u8> {
     for (entry, reproducer) in entries.collect::<Result<Vec<_>>>()? {
         accepted.push(file::accept(&args.known, entry, &reproducer)?);
     }
-    let mut entries = Vec::from_iter(accepted.iter().map(|(entry, _)| entry.clone()));
-    // The file does without these released keys.
-    for (entry, (merged, ..)) in entries.iter_mut().zip(&found) {
-        entry.matches.messages = merged
-            .finding
-            .cause
-            .as_ref()
-            .map_or(&entry.matches.kinds, |cause| &cause.messages)
-            .clone();
-        entry
-            .matches
-            .conditions
-            .clone_from(&merged.finding.conditions);
-    }
+    let entries = Vec::from_iter(accepted.iter().map(|(entry, _)| entry.clone()));
     args.output.print(&entries, || {
         for (entry, is_new) in &accepted {
             let what = if *is_new { "added" } else { "already known as" };

@@ -116,7 +116,7 @@ pub fn run(args: &Bisect) -> Result<u8> {
     let ids = Vec::from_iter(versions.iter().map(|version| &version.id));
     let name = directory_name(&ids, args.build.as_deref(), &spec, &checks)?;
     let bisection = Bisection {
-        folder: args.store.runs.join("bisect").join(name),
+        directory: args.store.runs.join("bisect").join(name),
         versions,
         build: args.build.clone(),
         spec: file,
@@ -246,7 +246,7 @@ fn print_result(
         title: "bisection".into(),
         heading: "First bad version".into(),
         verdict: Some((tone, word.into())),
-        said: vec![sentence.as_str().into()],
+        conclusions: vec![sentence.as_str().into()],
         facts: Facts::default()
             .with("runs", trials.len())
             .with(
@@ -257,7 +257,7 @@ fn print_result(
                 ),
             )
             .with_any("violation", proof.map(|trial| &trial.reason))
-            .with("directory", code(bisection.folder.display())),
+            .with("directory", code(bisection.directory.display())),
         sections: vec![Section::new("versions", "Versions that were tried").push(rows)],
         ..Document::default()
     };
@@ -265,7 +265,7 @@ fn print_result(
         .map(|(version, tally)| json!({"name": version.name, "id": version.id, "runs": tally}));
     let value = json!({
         "first_bad": found, "sentence": sentence, "certainty": belief.certainty(), "rate": belief.rate(),
-        "versions": Vec::from_iter(versions), "runs": trials, "folder": bisection.folder,
+        "versions": Vec::from_iter(versions), "runs": trials, "folder": bisection.directory,
     });
     let report = proof.map(|trial| trial.run.join("report.html"));
     super::print_result(

@@ -42,7 +42,7 @@ pub struct Compare {
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=1_000))]
     pub repeats: Option<u32>,
     /// Time budget
-    #[arg(long = "for", alias = "time", value_name = "TIME")]
+    #[arg(long = "for", value_name = "TIME")]
     pub time: Option<Span>,
     #[command(flatten)]
     pub(crate) resume: crate::cli::flags::Resume,
@@ -122,7 +122,8 @@ pub fn run(args: &Compare) -> Result<u8> {
             let (base, new) = (read(base)?, read(new)?);
             let mut context = Context::new(&base.side, &new.side);
             context.names = args.names();
-            let mut comparison = compare::compare(&base.side, &new.side, args.allow_different);
+            let mut comparison =
+                compare::compare(&base.side, &new.side, args.allow_different, compare::ALPHA);
             comparison
                 .left_out
                 .extend(base.left_out.into_iter().chain(new.left_out));
@@ -270,11 +271,10 @@ async fn run_alternately(
     progress.note(&format!("to resume after an interruption: {resume}"));
     let ran = rounds.run(session, store).await;
     progress.finish();
-    let (comparison, context) =
-        match rounds.comparison_with_context(store, true, why_stopped(session, &ran)) {
-            Ok(compared) => compared,
-            Err(failure) => return ran.and(Err(failure)),
-        };
+    let (comparison, context) = match rounds.comparison(store, true, why_stopped(session, &ran)) {
+        Ok(compared) => compared,
+        Err(failure) => return ran.and(Err(failure)),
+    };
     let delivered = deliver(args, &comparison, &context, Some(store.path()));
     if session.interrupt().happened() {
         eprintln!("interrupted; resume with: {}", text::shown::inline(&resume));
@@ -291,7 +291,7 @@ pub(super) fn rewrite(directory: &Path) -> Result<Option<(results::report::Docum
     let (comparison, context) = store
         .header()
         .map_err(Failure::usage)?
-        .comparison_with_context(&store, true, None)?;
+        .comparison(&store, true, None)?;
     let document = compare::document(&comparison, &context);
     store.write("compare.md", &document.markdown())?;
     store.write("compare.html", &document.html())?;
@@ -316,11 +316,7 @@ fn deliver(
         html: html.or_else(|| in_directory("compare.html")),
         markdown: markdown.or_else(|| in_directory("compare.md")),
     };
-    // Existing scripts read either name.
-    for path in ["compare.json", "comparison.json"]
-        .into_iter()
-        .filter_map(in_directory)
-    {
+    if let Some(path) = in_directory("comparison.json") {
         std::fs::write(&path, serde_json::to_string_pretty(&json)?).usage_at(&path)?;
     }
     let report = compare::document(comparison, context);

@@ -31,7 +31,7 @@ pub struct Explore {
     #[command(flatten)]
     resume: crate::cli::flags::Resume,
     /// How long to search. Up to a quarter of it goes to reducing findings [default: 10m]
-    #[arg(long = "for", alias = "time", value_name = "TIME")]
+    #[arg(long = "for", value_name = "TIME")]
     pub time: Option<Span>,
     /// Print the spec that all rounds derive from, and exit
     #[arg(long)]
@@ -188,7 +188,7 @@ pub fn run(args: &Explore) -> Result<u8> {
                 "start a new one with --coverage-from",
             )?;
             descriptions::pin(store.path(), [&spec])?;
-            // A directory without --resume is the former spelling, in which --for is the total.
+            // Without --resume, --for is the total.
             let spent_s = if args.resume.resume {
                 store.summary()?.seconds
             } else {
@@ -208,7 +208,7 @@ pub fn run(args: &Explore) -> Result<u8> {
             header.seed,
             store.path().display()
         ));
-        let searched = explore::search(&store, args.binary.clone(), session).await;
+        let searched = explore::search(&store, args.binary.clone(), session, &|_| false).await;
         session.progress().finish();
         let code = searched.and_then(|(summary, document)| {
             super::print_result(

@@ -22,7 +22,6 @@ pub struct List {
 
 #[derive(Clone, Copy, Debug, PartialEq, ValueEnum)]
 enum Topic {
-    #[value(alias = "stores", alias = "settings")]
     Systems,
     Workloads,
     Faults,

@@ -100,7 +100,7 @@ fn print_result(
     (output, pages): (Output, &ReportFiles),
     report: Option<&Path>,
 ) -> Result<()> {
-    pages.write_copies(document, report)?;
+    pages.write(document, report)?;
     output.print(value, || {
         print!("{}", document.terminal(colour()));
         if let Some(path) = report {
@@ -115,9 +115,9 @@ fn print_result(
 
 /// Prints the result of a run and writes the requested report files.
 fn print_run_result(checked: &CheckedRun, output: Output, pages: &ReportFiles) -> Result<()> {
-    let report = checked.folder.report();
+    let report = checked.directory.report();
     print_result(
-        &checked.said,
+        &checked.report,
         &checked.results,
         (output, pages),
         Some(&report),

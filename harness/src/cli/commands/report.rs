@@ -44,7 +44,7 @@ pub fn run(args: &Report) -> Result<u8> {
             )
         }
     };
-    args.pages.write_copies(&document, Some(&report))?;
+    args.pages.write(&document, Some(&report))?;
     let page = serde_json::json!({ "report": report });
     args.output.print_line(&page, || {
         super::print_escaped(format_args!("{}", report.display()))

@@ -52,7 +52,7 @@ pub struct SweepArgs {
     #[arg(long, value_name = "TIME", value_parser = rpo)]
     pub rpo: Option<Span>,
     /// Start no run that would not finish within this time; the sweep can be resumed later
-    #[arg(long = "for", alias = "time", value_name = "TIME")]
+    #[arg(long = "for", value_name = "TIME")]
     pub time: Option<Span>,
     #[command(flatten)]
     pub(crate) resume: crate::cli::flags::Resume,

@@ -51,10 +51,10 @@ pub struct TuneArgs {
     /// Comma-separated faults that the RTO applies to: kill-all, power-loss, partition, lag, kill-leader, pause-leader,
     /// kill-follower; or
     /// lose-everything to tune backups. By default the first four are measured, and the RTO applies to kill-all
-    #[arg(long, alias = "nemesis", value_name = "FAULTS", value_delimiter = ',')]
+    #[arg(long, value_name = "FAULTS", value_delimiter = ',')]
     pub after: Vec<Fault>,
     /// Time budget; default: 10m, or 5m if neither a store nor a state is given
-    #[arg(long = "for", alias = "time", value_name = "TIME")]
+    #[arg(long = "for", value_name = "TIME")]
     pub time: Option<Span>,
     /// Take a first look: one sample each of three intervals, with a small state, and no recommendation
     #[arg(long, conflicts_with_all = ["rto", "rpo", "memory", "p99", "disk", "time"])]

@@ -47,12 +47,8 @@ impl ReportFiles {
             .try_for_each(|path| check_writable(path))
     }
 
-    pub fn write(&self, document: &Document) -> Result<()> {
-        self.write_copies(document, None)
-    }
-
-    /// Like [`Self::write`], for copies of the page at `original`. Their links lead to the same files.
-    pub(crate) fn write_copies(&self, document: &Document, original: Option<&Path>) -> Result<()> {
+    /// Writes the files. If they are copies of the page at `original`, their links lead to the same files.
+    pub(crate) fn write(&self, document: &Document, original: Option<&Path>) -> Result<()> {
         let directory = original.and_then(Path::parent);
         if let Some(path) = &self.html {
             write_copy(path, &document.html(), ("<a href=\"", '"'), directory)?;
@@ -153,7 +149,9 @@ mod tests {
         fs::create_dir_all(path("my (runs)/a")).unwrap();
         fs::write(path("my (runs)/a/report.html"), "").unwrap();
         let document = Document {
-            said: vec![link("run", "a/report.html#rto") + link("top", "#top") + code("[x](y)")],
+            conclusions: vec![
+                link("run", "a/report.html#rto") + link("top", "#top") + code("[x](y)"),
+            ],
             ..Document::default()
         };
         let files = ReportFiles {
@@ -162,7 +160,7 @@ mod tests {
         };
         files.check().unwrap();
         files
-            .write_copies(&document, Some(&path("my (runs)/report.html")))
+            .write(&document, Some(&path("my (runs)/report.html")))
             .unwrap();
         let [html, markdown] =
             ["new/dir/copy.html", "copy.md"].map(|name| fs::read_to_string(path(name)).unwrap());

@@ -86,7 +86,7 @@ impl RunExecutor {
                 let overhead = started_at.elapsed().saturating_sub(planned.expected);
                 let trials = self.extract_trials(session, planned, &checked, overhead)?;
                 if !trials.iter().any(has_violation) {
-                    remove_data(checked.folder.path())?;
+                    remove_data(checked.directory.path())?;
                     if is_interrupted {
                         return Ok(None);
                     }
@@ -127,7 +127,7 @@ impl RunExecutor {
     ) -> Result<Vec<Trial>> {
         self.errors = ConsecutiveErrors::default();
         // If the program was rebuilt during the series, the results would mix two builds.
-        let (directory, now) = (checked.folder.path(), &checked.recorded.run.program);
+        let (directory, now) = (checked.directory.path(), &checked.recorded.run.program);
         can_continue_with(directory, &self.program, now, "this run is discarded")
             .map_err(Failure::harness)?;
         self.finished += 1;

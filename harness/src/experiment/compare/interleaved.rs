@@ -17,7 +17,7 @@ use checker::Validity;
 use results::compare::{self, Comparison, Context, Request, Side, headline};
 use results::conclusion::{Item, Outcome, Subject};
 use results::experiment::{Cell, Experiment, Fault, Method, Trial};
-use results::records::campaign::{Campaign, Header};
+use results::records::series::{Header, SeriesDir};
 use results::trials::{self, Finding, SUFFICIENT_PAIRS};
 use results::{Program, RunDir};
 use serde::{Deserialize, Serialize};
@@ -80,7 +80,7 @@ pub struct Round {
     pub seconds: f64,
 }
 
-pub(crate) type ComparisonStore = Campaign<ComparisonPlan>;
+pub(crate) type ComparisonStore = SeriesDir<ComparisonPlan>;
 
 impl Header for ComparisonPlan {
     const NAME: &'static str = "rounds";
@@ -171,7 +171,7 @@ impl VariantPair {
                 checked.results.valid, checked.results.reason
             ));
             if checked.results.valid != Validity::Invalid {
-                remove_data(checked.folder.path())?;
+                remove_data(checked.directory.path())?;
             }
             if session.interrupt().happened() {
                 return Ok(None);
@@ -179,7 +179,7 @@ impl VariantPair {
             if let Some(failure) = checked.results.machine_failure {
                 return Err(machine_error(failure));
             }
-            *run = checked.folder.path().strip_prefix(dir)?.to_owned();
+            *run = checked.directory.path().strip_prefix(dir)?.to_owned();
         }
         Ok(Some(Round {
             runs,
@@ -226,8 +226,9 @@ impl Measure for Pairs<'_> {
         {
             return Ok(false);
         }
-        let effects = self.plan.comparison(self.store, false)?.effects;
-        let recovery = effects
+        let (comparison, _) = self.plan.comparison(self.store, false, None)?;
+        let recovery = comparison
+            .effects
             .iter()
             .find(|effect| effect.on == headline::RECOVERY);
         Ok(recovery.is_some_and(|effect| effect.finding == Finding::NotShown))
@@ -312,13 +313,9 @@ impl ComparisonPlan {
             .map(drop)
     }
 
-    /// Compares the completed rounds. With `recoveries`, also reads the histories to plot the recoveries.
-    pub fn comparison(&self, store: &ComparisonStore, recoveries: bool) -> Result<Comparison> {
-        Ok(self.comparison_with_context(store, recoveries, None)?.0)
-    }
-
-    /// Like [`Self::comparison`], with its context and conclusion. `stopped` says why the rounds have ended early.
-    pub fn comparison_with_context(
+    /// Compares the completed rounds. With `recoveries`, also reads the histories to plot the recoveries. `stopped` says why the rounds
+    /// have ended early.
+    pub fn comparison(
         &self,
         store: &ComparisonStore,
         recoveries: bool,
@@ -348,7 +345,7 @@ impl ComparisonPlan {
         };
         let (base, new) = (side(0, &self.pair.a)?, side(1, &self.pair.b)?);
         let (mut comparison, mut context) = (
-            compare::compare_at(&base, &new, true, alpha),
+            compare::compare(&base, &new, true, alpha),
             Context::new(&base, &new),
         );
         let (completed, planned) = (completed_rounds.len(), self.min_rounds());

@@ -77,7 +77,7 @@ impl Origins {
         if !self.read.contains_key(dir) {
             let record = match Contents::detect(dir) {
                 Contents::Sweep => Experiment::read(dir).map(|sweep| Record::Sweep(sweep.into())),
-                Contents::Night => SuiteRunDir::at(dir).lines().map(Record::SuiteRun),
+                Contents::SuiteRun => SuiteRunDir::at(dir).lines().map(Record::SuiteRun),
                 _ => Ok(Record::None),
             };
             self.read

@@ -15,7 +15,7 @@ use results::compare::aligned::{self};
 use results::compare::circumstances::{BOOTS, MACHINE};
 use results::compare::environments::ENVIRONMENT;
 use results::compare::{Comparison, Entry, Side};
-use results::migrate::Definitions;
+use results::migrate::{Definitions, comparable_series};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
@@ -99,7 +99,8 @@ pub fn side(label: &str, paths: &[PathBuf], recoveries: bool) -> Result<LoadedSi
 
 /// Compares two sides and lists the runs that were omitted from either.
 pub fn compared(base: LoadedSide, new: LoadedSide, intended: bool) -> Comparison {
-    let mut comparison = results::compare::compare(&base.side, &new.side, intended);
+    let mut comparison =
+        results::compare::compare(&base.side, &new.side, intended, results::compare::ALPHA);
     let left_out = base.left_out.into_iter().chain(new.left_out);
     comparison.left_out.extend(left_out);
     comparison
@@ -213,7 +214,10 @@ fn circumstances(stored: &SavedSpec) -> Result<BTreeMap<String, String>> {
     if let Some(boots) = stored.host.get(stored::BOOTS) {
         facts.insert(BOOTS.into(), boots.clone());
     }
-    facts.insert("version of shakedown".into(), series(&run.version).into());
+    facts.insert(
+        "version of shakedown".into(),
+        comparable_series(&run.version).into(),
+    );
     let spec = serde_json::to_value(&stored.spec)?;
     for (name, value) in spec.as_object().into_iter().flatten() {
         if !IGNORED_FIELDS.contains(&name.as_str()) {
@@ -233,16 +237,6 @@ fn circumstances(stored: &SavedSpec) -> Result<BTreeMap<String, String>> {
     }
     facts.insert("faults".into(), faults(kinds.iter()));
     Ok(facts)
-}
-
-/// Returns the series of a version, such as 0.1. Its runs are comparable, so that an upgrade keeps a baseline usable.
-fn series(version: &str) -> &str {
-    match version.rsplit_once('.') {
-        // These have the metrics of 0.1. The ones that 0.3 has corrected are told apart in each run's results.
-        Some(("0.2" | "0.3", _)) => "0.1",
-        Some((series, _)) => series,
-        None => version,
-    }
 }
 
 fn subject(stored: &SavedSpec) -> BTreeMap<String, String> {

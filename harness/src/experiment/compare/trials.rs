@@ -18,7 +18,7 @@ use checker::Validity;
 use itertools::Itertools;
 use results::conclusion::Item;
 use results::experiment::{Cell, ComparisonReport, Experiment, Fault, Method, Store, Trial};
-use results::records::campaign::{Campaign, Header};
+use results::records::series::{Header, SeriesDir};
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -39,7 +39,7 @@ pub(crate) struct Sides {
     pub fills_budget: bool,
 }
 
-pub(crate) type SidesStore = Campaign<Sides>;
+pub(crate) type SidesStore = SeriesDir<Sides>;
 
 impl Header for Sides {
     const NAME: &'static str = "sides";
@@ -232,7 +232,7 @@ impl Trials<'_> {
             Err(_) if is_stopped => return Ok(None),
             run => run?,
         };
-        let directory = run.folder.path();
+        let directory = run.directory.path();
         let name = directory
             .strip_prefix(self.directory)
             .unwrap_or(directory)

@@ -8,7 +8,7 @@ use results::experiment::TunePlan;
 pub struct Speed {
     pub deploy_s: f64,
     /// Maximum number of writes per second.
-    pub most_per_s: f64,
+    pub max_per_s: f64,
 }
 
 impl Speed {
@@ -16,7 +16,7 @@ impl Speed {
     pub(crate) fn assumed(plan: &TunePlan) -> Self {
         Self {
             deploy_s: 3.0,
-            most_per_s: 2.0 * plan.requested_writes_per_s,
+            max_per_s: 2.0 * plan.requested_writes_per_s,
         }
     }
 }
@@ -50,7 +50,7 @@ impl Capacity {
     pub fn from_speed(speed: Speed) -> Self {
         Self {
             speed,
-            load_bytes_per_s: speed.most_per_s * VALUE as f64,
+            load_bytes_per_s: speed.max_per_s * VALUE as f64,
             restart_s_per_byte: 0.0,
             settling_s_per_byte: 0.0,
             copy_bytes_per_s: f64::INFINITY,

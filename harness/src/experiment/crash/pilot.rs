@@ -52,7 +52,7 @@ impl Restarts {
         };
         Ok(Speed {
             deploy_s,
-            most_per_s: count.max(writes.clients as u64) as f64 / PILOT_TIME.as_secs_f64(),
+            max_per_s: count.max(writes.clients as u64) as f64 / PILOT_TIME.as_secs_f64(),
         })
     }
 

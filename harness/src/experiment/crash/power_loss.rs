@@ -192,9 +192,7 @@ impl Restarts {
         }
         let has_written = |disk: &Arc<dyn Disk>| {
             disk.activity()
-                .ok()
-                .flatten()
-                .is_some_and(|written| written.setup_bytes + written.data_bytes > 0)
+                .is_ok_and(|written| written.setup_bytes + written.data_bytes > 0)
         };
         let is_bypassed = crash == Crash::PowerLoss && !self.disks.borrow().iter().any(has_written);
         let counted = counted.take();
@@ -277,7 +275,7 @@ impl Restarts {
     /// Returns how often the servers have asked their simulated disks for a sync.
     fn syncs(&self) -> u64 {
         let disks = self.disks.borrow();
-        let activities = disks.iter().filter_map(|disk| disk.activity().ok()?);
+        let activities = disks.iter().filter_map(|disk| disk.activity().ok());
         activities.map(|activity| activity.syncs).sum()
     }
 

@@ -1,6 +1,6 @@
 //! Sweeps: the same runs over a grid of settings and faults.
 //!
-//! A sweep only builds an experiment from the [`grid`] of its [`spec`]. The loop in `campaigns::experiment` measures it in runs.
+//! A sweep only builds an experiment from the [`grid`] of its [`spec`]. The loop in `series::experiment` measures it in runs.
 
 pub(crate) mod grid;
 pub(crate) mod spec;

@@ -281,7 +281,7 @@ pub fn preview(
 ) -> Result<Vec<String>> {
     let speed = Speed {
         deploy_s: 1.0,
-        most_per_s: TYPICAL_WRITES_PER_S.max(2.0 * plan.requested_writes_per_s),
+        max_per_s: TYPICAL_WRITES_PER_S.max(2.0 * plan.requested_writes_per_s),
     };
     let capacity = Capacity {
         is_clonable: checked.system.tunable().is_some(),

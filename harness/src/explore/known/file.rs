@@ -81,7 +81,7 @@ fn parse(text: &str, path: &Path) -> Result<Vec<KnownFinding>> {
     for entry in &mut entries {
         spec::check_name(&entry.name).usage_at(path)?;
         let words = validation::check_words(entry);
-        entry.normalize();
+        results::migrate::known_finding(entry);
         words
             .and(validation::check(entry))
             .map_err(|why| format!("{}: {why}", entry.name))

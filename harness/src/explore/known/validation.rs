@@ -35,7 +35,7 @@ pub(super) fn check(entry: &KnownFinding) -> Result<(), String> {
     if entry.is_trade_off {
         return Err("trade-offs belong in the store's description".into());
     }
-    if !entry.is_of_earlier_release() {
+    if !results::migrate::has_whole_cause(entry) {
         if let Some(kind) = entry.matches.kinds.iter().find(|kind| !kinds::exists(kind)) {
             let names = kinds::names();
             let hint = text::similar::hint(kind, names.iter().map(String::as_str));
@@ -179,7 +179,7 @@ mod tests {
             let text =
                 format!("{{name: a, title: t, issue: i, system: s, matches: {{{matches}}}}}");
             let mut entry: KnownFinding = serde_yaml::from_str(&text).unwrap();
-            entry.normalize();
+            results::migrate::known_finding(&mut entry);
             match (check_words(&entry).and(check(&entry)), problem) {
                 (Err(message), Some(problem)) => {
                     assert!(message.contains(problem), "{matches}: {message}")

@@ -140,7 +140,7 @@ impl Search<'_> {
             if suspects.is_empty() {
                 suspects.extend(log.episodes.last().cloned());
             }
-            repeat::save(checked.folder.path(), &begun.spec, &suspects)?;
+            repeat::save(checked.directory.path(), &begun.spec, &suspects)?;
         }
         if !is_replay {
             self.retract_undecided(&round, &log);
@@ -158,7 +158,7 @@ impl Search<'_> {
             self.launcher.session.progress().note(&note);
         }
         self.append(Entry::Round(round))?;
-        remove_data(checked.folder.path())
+        remove_data(checked.directory.path())
     }
 
     /// Learns how long a round takes beyond its load, and keeps its draw for another round if this one ended before any episode.
@@ -184,7 +184,7 @@ impl Search<'_> {
 
     /// Adds what the round has drawn, and what its run has recorded besides its episodes.
     fn describe_round(&self, round: &mut Round, begun: &Begun, checked: &CheckedRun) -> Result<()> {
-        round.run = self.launcher.relative(checked.folder.path());
+        round.run = self.launcher.relative(checked.directory.path());
         round.repeats.clone_from(&begun.repeats);
         round.avoided_for.clone_from(&begun.avoided_for);
         round.settings = begun.spec.system_settings();
@@ -193,10 +193,10 @@ impl Search<'_> {
             .retain(|name, _| !self.header.settings.contains_key(name));
         round.traffic = workloads::traffic(&begun.spec);
         round.workloads = workloads::names(&begun.spec);
-        round.traffic_tallies = traffic::read(&checked.folder)?;
-        round.digest_parts = replicas::compared_parts(&events::read(&checked.folder)?);
+        round.traffic_tallies = traffic::read(&checked.directory)?;
+        round.digest_parts = replicas::compared_parts(&events::read(&checked.directory)?);
         if let Some(first) = checked.recorded.faults.first() {
-            let logs = ServerLogs::new(&checked.folder, checked.results.marks.load_end);
+            let logs = ServerLogs::new(&checked.directory, checked.results.marks.load_end);
             round.logged_errors = errors_only_after(&logs, first.time);
         }
         Ok(())

@@ -43,7 +43,7 @@ pub struct Bisection {
     /// Only violations of these checks count. If empty, any violation counts.
     pub checks: BTreeSet<String>,
     /// The directory of the bisection.
-    pub folder: PathBuf,
+    pub directory: PathBuf,
     /// No new run starts after this much time.
     pub time: Option<Duration>,
 }
@@ -82,8 +82,8 @@ impl Trial {
 impl Bisection {
     /// Runs the bisection, resuming from the trials in its directory. Returns all conclusive runs.
     pub async fn run(&self, belief: &mut Belief, progress: &Progress) -> Result<Vec<Trial>> {
-        fs::create_dir_all(&self.folder).usage_at(&self.folder)?;
-        let _lock = crate::series::lock(&self.folder)?;
+        fs::create_dir_all(&self.directory).usage_at(&self.directory)?;
+        let _lock = crate::series::lock(&self.directory)?;
         remove_dir(&self.clone_dir())?;
         let trials = self.search(belief, progress).await;
         remove_dir(&self.clone_dir())?;
@@ -92,8 +92,8 @@ impl Bisection {
 
     async fn search(&self, belief: &mut Belief, progress: &Progress) -> Result<Vec<Trial>> {
         let (interrupt, started) = (Interrupt::listen()?, Instant::now());
-        let path = self.folder.join("bisect.jsonl");
-        let mut trials: Vec<Trial> = read_lines(&path).usage_at(&self.folder)?.items;
+        let path = self.directory.join("bisect.jsonl");
+        let mut trials: Vec<Trial> = read_lines(&path).usage_at(&self.directory)?.items;
         let lines = Lines::open(path)?;
         trials.iter().for_each(|trial| trial.record_in(belief));
         let mut inconclusive = vec![0; self.versions.len()];
@@ -161,7 +161,7 @@ impl Bisection {
     }
 
     fn clone_dir(&self) -> PathBuf {
-        self.folder.join(".clone")
+        self.directory.join(".clone")
     }
 
     /// Returns the path of a version's executable, building it on first use.
@@ -175,7 +175,7 @@ impl Bisection {
         let Some(build) = &self.build else {
             return Ok(Ok(std::path::absolute(&version.name)?));
         };
-        let directory = std::path::absolute(self.folder.join("builds").join(at.to_string()))?;
+        let directory = std::path::absolute(self.directory.join("builds").join(at.to_string()))?;
         let [program, log, built] =
             ["program", "build.log", "built"].map(|name| directory.join(name));
         if built.exists() && program.is_file() {
@@ -229,14 +229,14 @@ impl Bisection {
             .arg("--binary")
             .arg(program)
             .arg("--runs")
-            .arg(&self.folder)
+            .arg(&self.directory)
             .args(&self.spec);
         let output = run_to_completion(
             command.stdout(Stdio::piped()).stderr(Stdio::piped()),
             interrupt,
         )
         .await?;
-        let run = fs::read_link(self.folder.join("latest")).map(|run| self.folder.join(run));
+        let run = fs::read_link(self.directory.join("latest")).map(|run| self.directory.join(run));
         if let Ok(run) = &run {
             remove_data(run)?;
         }

@@ -255,7 +255,7 @@ pub fn index(system: &str, titles: &[String]) -> String {
         .map(|(number, title)| link(title, format!("finding-{number}/README.md")));
     Document {
         heading: format!("Findings of an exploration of {system}").into(),
-        said: vec!["shakedown injected faults before and after the store's file operations, and checked its recovery and its data. Each directory has one finding and the run that shows it.".into()],
+        conclusions: vec!["shakedown injected faults before and after the store's file operations, and checked its recovery and its data. Each directory has one finding and the run that shows it.".into()],
         sections: vec![Section::new("findings", "Findings").push(Block::List(findings.collect()))],
         ..Document::default()
     }

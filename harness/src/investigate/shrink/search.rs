@@ -132,11 +132,11 @@ impl ShrinkSearch {
         let (ended, because, run) = match checked {
             Ok(checked) => {
                 let (ended, because) = self.classify(&checked.results);
-                remove_data(checked.folder.path())?;
+                remove_data(checked.directory.path())?;
                 if let Some(cause) = checked.results.machine_failure {
                     return Ok(Err(cause));
                 }
-                (ended, because, Some(checked.folder.path().to_owned()))
+                (ended, because, Some(checked.directory.path().to_owned()))
             }
             // The candidate is malformed, for example because a fault refers to one that was removed.
             Err(failure @ Failure::Usage(_)) if candidate != self.base => {

@@ -27,9 +27,9 @@ const UNLIMITED_RATE: u64 = 1_000_000;
 /// A run that has been checked and measured.
 pub struct CheckedRun {
     /// The run's report.
-    pub said: Document,
+    pub report: Document,
     /// The run's directory.
-    pub folder: RunDir,
+    pub directory: RunDir,
     pub recorded: Recorded,
     pub results: Results,
 }
@@ -77,7 +77,11 @@ fn check_and_measure(
     let faults = directory.read_faults()?.items;
     let samples = directory.read_status()?.items;
     let spans = rollback::spans(&faults, &samples);
-    let load_end = stored.marks.finale_start.checked_sub(1).unwrap_or(u64::MAX);
+    let load_end = stored
+        .marks
+        .final_reads_start
+        .checked_sub(1)
+        .unwrap_or(u64::MAX);
     let nodes = stored.run.nodes.clone();
     let losses = durability::Losses::read(&directory, nodes, &history, &spans, load_end)?;
     // Excusing an operation renumbers its process, so only the original history identifies the client.
@@ -183,8 +187,8 @@ fn publish(directory: RunDir, recorded: Recorded, results: Results) -> Result<Ch
     directory.write_results(&results)?;
     let summary = write_reports(&directory, &recorded, &results)?;
     Ok(CheckedRun {
-        said: summary,
-        folder: directory,
+        report: summary,
+        directory,
         recorded,
         results,
     })

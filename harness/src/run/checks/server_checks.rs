@@ -157,7 +157,7 @@ pub fn check(
             replicas::DIGEST_CHECK,
             replicas::check_digests(&events, &injected),
         ),
-        (CLIENTS, uncertainty(&run.misunderstood)),
+        (CLIENTS, uncertainty(&run.malformed_responses)),
         (HELPERS, uncertainty(&helpers)),
         (failed_steps::CHECK, failed_steps::check(directory)),
         (
@@ -276,7 +276,7 @@ fn check_crashes(
 
 fn check_availability(run: &Run, attempts: &[Attempt], windows: &[FaultWindow]) -> Verdict {
     let defaults = Availability::default();
-    let startup_timeout = Duration::try_from_secs_f64(run.answers_within_s).unwrap_or_default();
+    let startup_timeout = Duration::try_from_secs_f64(run.startup_timeout_s).unwrap_or_default();
     let slow_threshold = Duration::try_from_secs_f64(run.late_after_s).unwrap_or_default();
     let checker = Availability {
         recovery: defaults.recovery.max(startup_timeout),
@@ -693,7 +693,7 @@ pub(crate) mod tests {
     fn unparsable_responses_make_the_run_unknown() {
         let root = tempfile::tempdir().unwrap();
         let run = Run {
-            misunderstood: vec!["3 lines of the client program".into()],
+            malformed_responses: vec!["3 lines of the client program".into()],
             ..run(&[])
         };
         let verdicts = check(
@@ -742,7 +742,7 @@ pub(crate) mod tests {
         let probes: Vec<Probe> = (0..175).map(|n| probe(n * 200, is_up(n * 200))).collect();
         let run_checks = |startup_timeout_s: f64| {
             let run = Run {
-                answers_within_s: startup_timeout_s,
+                startup_timeout_s: startup_timeout_s,
                 ..run(&CHECKS)
             };
             check(

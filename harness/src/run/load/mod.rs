@@ -497,7 +497,7 @@ impl<'a> RunState<'a> {
 
     async fn final_reads(&mut self) -> Result<()> {
         self.progress.phase("read", "final reads");
-        self.stored.marks.finale_start = self.clock.now();
+        self.stored.marks.final_reads_start = self.clock.now();
         self.stored.save(self.directory).await?;
         let (stop, mut stopped) = watch::channel(false);
         let since_write = self

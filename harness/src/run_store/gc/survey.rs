@@ -84,7 +84,7 @@ pub fn survey(runs: &Path) -> Result<Vec<StoredRun>> {
                     found.push(stored(dir, started, false, &root, enclosing.last())?);
                 }
             }
-            Contents::Night => {
+            Contents::SuiteRun => {
                 let runs = SuiteRunDir::at(&dir).lines().map_err(Failure::usage)?;
                 let failed_runs = runs
                     .iter()

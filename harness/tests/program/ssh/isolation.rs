@@ -91,7 +91,8 @@ impl Outsider {
 /// Opens an environment on all machines of the lab. The run always has the same name.
 fn open(runtime: &Runtime) -> Arc<dyn Environment> {
     let text = fs::read_to_string(lab().join("hosts.yaml")).unwrap();
-    let logins = inventory::parse(&text, "hosts.yaml", &Home::here()).unwrap();
+    let machines = inventory::read_machines(&text, "hosts.yaml", &Home::here()).unwrap();
+    let logins = Vec::from_iter(machines.into_iter().map(|machine| machine.login));
     let plan = testbed::ssh::SshRun {
         run: "same".into(),
         agent: Path::new(SHAKEDOWN).with_file_name("shakedown-agent"),

@@ -32,7 +32,7 @@ impl Hdfs {
         }
         let dir = tempfile::tempdir().unwrap();
         let addresses = [(); 4].map(|()| free_address());
-        let output = File::create(dir.path().join("said")).unwrap();
+        let output = File::create(dir.path().join("output")).unwrap();
         let child = Command::new("java")
             .args([
                 "-Xmx512m",
@@ -75,7 +75,7 @@ impl Hdfs {
         let end = Instant::now() + TIMEOUT;
         loop {
             let is_running = self.child.try_wait().unwrap().is_none();
-            let output = fs::read_to_string(self.dir.path().join("said")).unwrap();
+            let output = fs::read_to_string(self.dir.path().join("output")).unwrap();
             if output.lines().filter(|line| *line == "ready").count() > self.commands_sent {
                 return;
             }

@@ -57,7 +57,9 @@ pub(crate) async fn check(ctx: &Context, targets: &[NodeId]) -> Result<()> {
 
 async fn activity(disk: Option<Arc<dyn Disk>>) -> Result<Option<Activity>> {
     match disk {
-        Some(disk) => Ok(disks::run_blocking(&disk, |disk| disk.activity()).await??),
+        Some(disk) => Ok(Some(
+            disks::run_blocking(&disk, |disk| disk.activity()).await??,
+        )),
         None => Ok(None),
     }
 }

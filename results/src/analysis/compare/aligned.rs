@@ -5,7 +5,7 @@ use crate::analysis::measure::{lifecycles, successes};
 use crate::analysis::statistics::quantile;
 use crate::records::recorded::Recorded;
 use itertools::Itertools;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use std::collections::BTreeMap;
 
 /// Time shown before the fault, in milliseconds. `AFTER_MS` is the time after it, and `BIN_MS` the width of a bin.
@@ -16,7 +16,7 @@ pub(crate) const BIN_MS: u64 = 100;
 const BINS: usize = ((BEFORE_MS + AFTER_MS) / BIN_MS) as usize;
 
 /// The throughput around one fault.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Aligned {
     pub kind: String,
     /// Successful operations per second in each bin. `None` outside the load phase and after the next fault has
@@ -25,7 +25,7 @@ pub struct Aligned {
 }
 
 /// The throughput around all faults of one kind, for both sides.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Overlay {
     pub kind: String,
     pub from_ms: i64,
@@ -35,7 +35,7 @@ pub struct Overlay {
 }
 
 /// The median throughput over the faults in each bin, with the 10th and 90th percentiles.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Band {
     pub faults: usize,
     pub low: Vec<Option<f64>>,

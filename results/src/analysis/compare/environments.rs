@@ -4,14 +4,14 @@
 use super::Entry;
 use super::circumstances::{self, BOOTS, Difference, MACHINE};
 use itertools::Itertools;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use std::collections::BTreeSet;
 
 /// Name of the circumstance that holds the environment.
 pub const ENVIRONMENT: &str = "host: environment";
 
 /// The environments of two sides that differ in nothing else.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Environments {
     pub base: String,
     pub new: String,

@@ -25,7 +25,7 @@ use checker::Validity;
 use circumstances::Difference;
 use environments::{Environments, Found};
 use itertools::Itertools;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use std::collections::BTreeMap;
 
 /// Family-wise error rate: the probability of any false positive in a whole comparison.
@@ -50,7 +50,7 @@ pub struct Side {
     pub runs: Vec<Entry>,
 }
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Comparison {
     pub base: String,
     pub new: String,
@@ -59,21 +59,18 @@ pub struct Comparison {
     /// What was omitted from the comparison, one sentence each.
     pub left_out: Vec<String>,
     /// The names of the groups that only one side has.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unmatched: Vec<String>,
     /// The sentence at the top of the report, which states which side is better at what.
-    #[serde(default)]
     pub sentence: String,
     /// Effects on the [`headline`] metrics, if all runs form one paired group.
-    #[serde(default)]
     pub effects: Vec<Effect>,
     /// The circumstances that all runs share, by name.
-    #[serde(default)]
     pub conditions: BTreeMap<String, String>,
 }
 
 /// Corresponding runs of both sides: all runs, or those of one cell or test.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Group {
     /// Name of the group, which is empty if there is only one.
     pub name: String,
@@ -83,7 +80,7 @@ pub struct Group {
     /// The settings and systems that differ between the sides.
     pub subject: Vec<Difference>,
     /// Set if the sides differ only in their environments.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub environments: Option<Environments>,
     /// The reason why no metric can be compared, if any.
     pub not_comparable: Option<String>,
@@ -92,7 +89,7 @@ pub struct Group {
 }
 
 /// The runs of one side of a group.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Runs {
     pub paths: Vec<String>,
     pub invalid: usize,
@@ -100,13 +97,12 @@ pub struct Runs {
 }
 
 /// The number of metrics with each verdict.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Tally {
     pub regressed: usize,
     pub improved: usize,
     pub within_noise: usize,
     /// Metrics that both sides have, but from too few runs for a verdict.
-    #[serde(default)]
     pub not_judged: usize,
     pub not_comparable: usize,
 }
@@ -168,16 +164,11 @@ impl Comparison {
     }
 }
 
-/// Compares `new` with `base`.
+/// Compares `new` with `base`, at a family-wise error rate such as [`ALPHA`].
 ///
 /// With `intended`, differences in load, schedule and machine are part of what is compared instead of a reason to refuse.
 /// Without it, different machines prevent a comparison, unless the environment is the only other difference.
-pub fn compare(base: &Side, new: &Side, intended: bool) -> Comparison {
-    compare_at(base, new, intended, ALPHA)
-}
-
-/// Like [`compare`], but with a family-wise error rate other than [`ALPHA`].
-pub fn compare_at(base: &Side, new: &Side, intended: bool, total_alpha: f64) -> Comparison {
+pub fn compare(base: &Side, new: &Side, intended: bool, total_alpha: f64) -> Comparison {
     let (pairs, unmatched) = grouping::matched(&base.runs, &new.runs);
     // Bonferroni correction: divide the error rate among the groups.
     let alpha = total_alpha / pairs.len().max(1) as f64;

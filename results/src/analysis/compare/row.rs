@@ -6,7 +6,7 @@ use crate::analysis::statistics::censored::{self, Reading};
 use crate::analysis::statistics::family::{self, Design, Measure};
 use crate::analysis::statistics::{Interval, bootstrap, mean, median, student};
 use crate::migrate::Definitions;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use std::fmt;
 
 /// Confidence level of the interval of a change.
@@ -18,7 +18,7 @@ pub(crate) const NEGLIGIBLE: f64 = 0.02;
 /// Fixed seed for resampling, so that the same runs always give the same table.
 const SEED: u64 = 1;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Verdict {
     Regressed,
@@ -41,7 +41,7 @@ impl fmt::Display for Verdict {
     }
 }
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Row {
     /// Name of the metric, as in [`metrics::ALL`].
     pub metric: String,
@@ -56,18 +56,18 @@ pub struct Row {
 }
 
 /// The values of one side, in the metric's unit.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Summary {
     pub median: f64,
     /// Whether `median` is only a lower bound.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub at_least: bool,
     /// Bootstrap interval of the median. `None` for a single run, or if any value is censored.
     pub interval: Option<Interval>,
     /// The values of the runs that have this metric, in order.
     pub values: Vec<f64>,
     /// Indexes of the values that are only lower bounds.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub bounds: Vec<usize>,
 }
 
@@ -84,7 +84,7 @@ impl Summary {
 
 /// The change from the base to the new side. Unlike the verdict, the interval is not corrected for the number of
 /// metrics.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 #[serde(tag = "as", rename_all = "kebab-case")]
 pub enum Change {
     /// Ratio of the geometric means minus 1. This is used if all values are positive.

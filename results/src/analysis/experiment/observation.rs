@@ -207,7 +207,7 @@ fn service_ms(
         _ if rto.carried_over => None,
         (Some(Reading::AtLeast(ms)), _) => Some(Measurement::AtLeast(ms)),
         (_, Some(ms)) => Some(Measurement::Measured((ms - excluded_ms).max(0.0))),
-        (_, None) if rto.cut_off("first_write") => {
+        (_, None) if rto.is_censored("first_write") => {
             Some(Measurement::AtLeast((rto.window_ms - excluded_ms).max(0.0)))
         }
         (_, None) => None,

@@ -43,6 +43,26 @@ fn a_recovery_time_is_decided_only_beyond_its_noise() {
 }
 
 #[test]
+fn only_what_is_known_decides_a_target() {
+    for (reading, status) in [
+        (Measured(5.0), Met),
+        (Measured(5.1), Missed),
+        (Predicted(4.0), Met),
+        (Predicted(6.0), Missed),
+        (AtLeast(0.0), Undecided),
+        (AtLeast(5.0), Undecided),
+        (AtLeast(5.1), Missed),
+        (Measurement::AtMost(5.0), Met),
+        (Measurement::AtMost(6.0), Undecided),
+        (Measured(f64::NAN), Undecided),
+        (Measurement::default(), Undecided),
+    ] {
+        let estimate = Estimate::from_reading(reading, Vec::new());
+        assert_eq!(estimate.against(5.0), status, "{reading:?}");
+    }
+}
+
+#[test]
 fn a_metric_that_the_setup_understates_can_miss_its_target_but_not_meet_it() {
     for (rto_s, understated, expected) in [
         (1e3, Metric::Memory, Met),

@@ -212,27 +212,10 @@ impl Cause {
         !self.differs.is_empty() || !self.kinds.is_empty() && self.kinds.iter().all(is_of_watch)
     }
 
-    /// Adds what `messages` stands for.
-    fn read_messages(&mut self) {
-        for message in &self.messages {
-            let (kind, error) = crate::migrate::kind_and_error(message);
-            if !self.kinds.contains(&kind) {
-                self.kinds.push(kind);
-            }
-            self.errors.extend(error);
-        }
-        self.errors = self
-            .errors
-            .iter()
-            .map(|error| kinds::mask(error))
-            .unique()
-            .collect();
-    }
-
     /// Returns the fields that identify the finding which has this cause. The others only describe the run that showed it.
     pub fn identity(&self) -> Self {
         let mut all = self.clone();
-        all.read_messages();
+        crate::migrate::read_messages(&mut all);
         // A register shows a write that a disk has lost as a stale read.
         let is_misread =
             |kind: &String| [kinds::STALE_READ, kinds::NOT_LINEARIZABLE].contains(&kind.as_str());
@@ -348,28 +331,6 @@ impl Observation {
         // The stale read of a deposed leader is no consequence of a lost write.
         let is_alike = explains(self, other) || self.responder.is_none() && explains(other, self);
         self.symptom == other.symptom && is_alike
-    }
-}
-
-impl KnownFinding {
-    /// Returns whether `accept` of 0.1.6 has written it.
-    pub fn is_of_earlier_release(&self) -> bool {
-        !self.matches.messages.is_empty() && !self.accepted.is_empty()
-    }
-
-    /// Masks its errors, and converts an entry of 0.1.6, which has its whole cause under `matches`.
-    pub fn normalize(&mut self) {
-        self.matches.read_messages();
-        if self.is_of_earlier_release() {
-            let cause = self.matches.clone();
-            self.matches = Cause {
-                messages: cause.messages.clone(),
-                ..cause.identity()
-            };
-            if self.triggers().is_empty() {
-                self.avoid.add(&cause);
-            }
-        }
     }
 }
 

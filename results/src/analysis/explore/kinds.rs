@@ -22,8 +22,8 @@ pub const NOT_LINEARIZABLE: &str = "linearizability-violation";
 pub(crate) const OUTAGE: &str = "outage";
 pub const STALE_READ: &str = "stale-read";
 pub const STALLED: &str = "stalled";
-const BROKEN_DECLARATION: &str = "durability-violation";
-const CONTRADICTED_READ: &str = "contradicted-read";
+pub(crate) const BROKEN_DECLARATION: &str = "durability-violation";
+pub(crate) const CONTRADICTED_READ: &str = "contradicted-read";
 const NOT_CAUSAL: &str = "causality-violation";
 /// A check that names no anomaly has the kind `NAME-violation`.
 const OF_CHECK: &str = "-violation";
@@ -258,46 +258,6 @@ mod tests {
         ] {
             assert_eq!(mask(error), expected);
             assert_eq!(mask(expected), expected);
-        }
-    }
-
-    #[test]
-    fn the_messages_of_the_earlier_release_keep_their_meaning() {
-        for (message, kind, error) in [
-            ("Lost write", LOST_WRITE, None),
-            ("Stale read", STALE_READ, None),
-            ("Stale reads", "stale-list-read", None),
-            ("Duplicate elements", "duplicate-append", None),
-            ("Appends out of order", "reordered-append", None),
-            (
-                "Reads that contradict the final list",
-                CONTRADICTED_READ,
-                None,
-            ),
-            (
-                "Failed appends that took effect",
-                "failed-append-survived",
-                None,
-            ),
-            ("Linearizability violation", NOT_LINEARIZABLE, None),
-            ("Lost record in log #", "lost-record", None),
-            ("Replicas diverged", DIVERGED, None),
-            ("digest", DIVERGED, None),
-            ("durability", BROKEN_DECLARATION, None),
-            ("Server crash", CRASH, None),
-            ("two-leaders", "two-leaders", None),
-            (
-                "crash-loop: # #:#:# bad record #",
-                CRASH_LOOP,
-                Some("bad record #"),
-            ),
-            ("panic: Traceback (most recent call last):", CRASH, None),
-        ] {
-            assert_eq!(
-                crate::migrate::kind_and_error(message),
-                (kind.to_owned(), error.map(String::from))
-            );
-            assert!(exists(kind), "{kind}");
         }
     }
 }

@@ -34,10 +34,6 @@ pub struct CheckpointMetrics {
     pub longest_pause_us: f64,
 }
 
-pub(super) fn checkpoints(recorded: &Recorded) -> Checkpoints {
-    checkpoints_since(recorded, 0)
-}
-
 /// Computes the checkpoint metrics of the part of the run that starts at `from`.
 pub(crate) fn checkpoints_since(recorded: &Recorded, from: u64) -> Checkpoints {
     let up = recorded.samples.iter().filter(|sample| sample.up);

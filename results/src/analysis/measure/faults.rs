@@ -196,7 +196,7 @@ impl FaultSummary {
             .map_or(rto.window_ms, |heal| rto.window_ms.min(heal - t0));
         match rto.first_write_ms {
             Some(ms) if ms <= active_ms => Some(Reading::Exactly(ms)),
-            None if !rto.cut_off("first_write") => None,
+            None if !rto.is_censored("first_write") => None,
             _ => Some(Reading::AtLeast(active_ms)),
         }
     }

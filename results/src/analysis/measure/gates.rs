@@ -179,7 +179,7 @@ fn checkers_ran(recorded: &Recorded) -> Gate {
 }
 
 fn faults_injected(recorded: &Recorded, lifecycles: &[FaultLifecycle]) -> Gate {
-    let requested = recorded.run.faults_asked;
+    let requested = recorded.run.scheduled_faults;
     let effective = lifecycles
         .iter()
         .filter(|lifecycle| lifecycle.effective.is_some())

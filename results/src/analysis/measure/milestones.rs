@@ -124,7 +124,7 @@ pub(super) fn milestones(
         // Probes failed only on the other kind of connection.
         Some(0.0) => Err("no such request failed because of the fault".to_owned()),
         Some(after) => Ok(after),
-        None if rto.cut_off(name) => Err(format!(
+        None if rto.is_censored(name) => Err(format!(
             "not within {:.0} ms, when the next fault took effect or the run ended",
             rto.window_ms
         )),

@@ -142,7 +142,7 @@ pub fn measure(recorded: &Recorded) -> Results {
         rpo: rpo::rpo(recorded),
         faults,
         onset: BTreeMap::new(),
-        checkpoints: checkpoints::checkpoints(recorded),
+        checkpoints: checkpoints_since(recorded, 0),
         gates,
         run,
         marks: recorded.marks,

@@ -43,7 +43,7 @@ impl Observed<'_> {
             Reading::from_parts(ms, lower_bound.map(|ms| ms.max(0.0)))
         };
         let first_success =
-            |ms, name| exact_or_bound(ms, rto.cut_off(name).then_some(rto.window_ms));
+            |ms, name| exact_or_bound(ms, rto.is_censored(name).then_some(rto.window_ms));
         match step {
             RecoveryStep::FirstSuccess => first_success(rto.first_success_ms, "first_success"),
             RecoveryStep::FirstSuccessPersistent => {

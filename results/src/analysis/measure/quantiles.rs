@@ -29,7 +29,8 @@ pub struct Distribution {
     pub max_ms: Option<f64>,
     /// How many of the `n` values are censored.
     #[serde(default, skip_serializing_if = "crate::records::recorded::is_zero")]
-    pub cut_off: u64,
+    #[serde(rename = "cut_off")]
+    pub censored: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub p50_at_least_ms: Option<f64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -103,7 +104,7 @@ impl Distribution {
             p50_ms,
             p95_ms,
             max_ms,
-            cut_off: readings
+            censored: readings
                 .iter()
                 .filter(|reading| !reading.is_exact())
                 .count() as u64,
@@ -169,9 +170,9 @@ mod tests {
     #[test]
     fn a_quantile_on_a_censored_value_is_a_lower_bound() {
         let exact_readings = [900.0, 1_100.0, 1_200.0].map(Reading::Exactly);
-        let cut_off = [700.0, 800.0, 1_500.0].map(Reading::AtLeast);
-        let d = Distribution::from_readings(exact_readings.into_iter().chain(cut_off));
-        assert_eq!((d.n, d.cut_off), (6, 3));
+        let censored = [700.0, 800.0, 1_500.0].map(Reading::AtLeast);
+        let d = Distribution::from_readings(exact_readings.into_iter().chain(censored));
+        assert_eq!((d.n, d.censored), (6, 3));
         assert_eq!(d.p50(), Some(Reading::Exactly(1_200.0)));
         assert_eq!((d.p95_ms, d.p95_at_least_ms), (None, Some(1_500.0)));
         assert_eq!(d.max(), Some(Reading::AtLeast(1_500.0)));

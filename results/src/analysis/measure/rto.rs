@@ -78,7 +78,7 @@ impl Rto {
     }
 
     /// Returns whether the metric with this name is censored.
-    pub(crate) fn cut_off(&self, measure: &str) -> bool {
+    pub(crate) fn is_censored(&self, measure: &str) -> bool {
         self.censored.iter().any(|name| name == measure)
     }
 
@@ -89,7 +89,7 @@ impl Rto {
 
     /// Returns how long the service took no writes, or a lower bound if it did not recover within the window.
     pub fn downtime_ms(&self) -> f64 {
-        let is_censored = self.due && self.cut_off("first_write");
+        let is_censored = self.due && self.is_censored("first_write");
         let lower_bound = is_censored.then_some(self.window_ms);
         self.first_write_ms.or(lower_bound).unwrap_or_default()
     }
@@ -184,7 +184,7 @@ pub(super) fn measure_each(evidence: &Evidence<'_>) -> Vec<Option<Rto>> {
                 .or(initial_baseline);
             let (mut rto, steady) = measure_one(evidence, lifecycle, t0, &load, baseline);
             rto.carried_over = still_down && !rto.below_resolution;
-            still_down = rto.cut_off("first_success") || rto.cut_off("first_write");
+            still_down = rto.is_censored("first_success") || rto.is_censored("first_write");
             if rto.due && (rto.first_success_ms.is_none() || still_down) {
                 rto.measured_from = lifecycle
                     .next

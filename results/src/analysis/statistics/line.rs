@@ -13,11 +13,7 @@ pub struct Line {
     pub n: usize,
 }
 
-impl Line {
-    pub fn at(&self, x: f64) -> f64 {
-        self.intercept + self.slope * x
-    }
-}
+impl Line {}
 
 /// Fits a line by least squares. Returns `None` unless there are at least two distinct x values.
 pub fn fit(points: &[(f64, f64)]) -> Option<Line> {

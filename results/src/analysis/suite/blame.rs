@@ -84,7 +84,7 @@ impl Run {
             _ if outcome_of(self) == Outcome::Valid => return None,
             RunOutcome::Invalid if cause == Some(Blame::Test) => Blame::Test,
             RunOutcome::Invalid if wrong_response => Blame::Store,
-            _ if !self.trouble.is_empty() => Blame::Machine,
+            _ if !self.machine_problems.is_empty() => Blame::Machine,
             RunOutcome::Invalid => Blame::Store,
             RunOutcome::Broken => cause.unwrap_or(Blame::Machine),
             RunOutcome::Unknown if cause.is_some() => return cause,
@@ -154,7 +154,7 @@ mod tests {
                 ended,
                 reason: reason.into(),
                 checks: reason.split(':').take(1).map(str::to_owned).collect(),
-                trouble: problem.into(),
+                machine_problems: problem.into(),
                 gates: Vec::from_iter(found.map(missed)),
                 ..Run::default()
             };

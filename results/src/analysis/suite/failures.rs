@@ -29,10 +29,10 @@ impl Run {
     pub fn failure_reasons(&self) -> String {
         let misses = self.misses();
         let parts = match self.ended {
-            RunOutcome::Valid => [misses.as_str(), "", &self.trouble],
-            RunOutcome::Unknown => [misses.as_str(), &self.reason, &self.trouble],
+            RunOutcome::Valid => [misses.as_str(), "", &self.machine_problems],
+            RunOutcome::Unknown => [misses.as_str(), &self.reason, &self.machine_problems],
             RunOutcome::Invalid | RunOutcome::Broken => {
-                [self.reason.as_str(), &misses, &self.trouble]
+                [self.reason.as_str(), &misses, &self.machine_problems]
             }
         };
         let mut parts = Vec::from_iter(parts.into_iter().filter(|part| !part.is_empty()));

@@ -247,7 +247,7 @@ fn values_by_suite_run<'a>(
         let is_comparable = is_same || !changed;
         let counts = run.because == RunReason::Planned
             && run.ended == RunOutcome::Valid
-            && run.trouble.is_empty();
+            && run.machine_problems.is_empty();
         if let Some(reading) = run.reading(metric.name).filter(|_| is_comparable && counts) {
             suite_runs
                 .entry(&run.night)

@@ -17,7 +17,6 @@ use crate::records::suite::store::FINDINGS;
 use crate::records::suite::{
     Plan, Resolution, Run, RunOutcome, RunReason, ShrinkResult, SuiteRunDir, Test,
 };
-use ::text::shown::capitalize;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -232,11 +231,6 @@ impl Summary {
     pub fn missed(&self) -> impl Iterator<Item = &Run> {
         self.original_runs()
             .filter(|run| run.missed().next().is_some())
-    }
-
-    /// Returns the outcome as a complete sentence.
-    pub fn sentence(&self) -> String {
-        capitalize(&self.sentence) + "."
     }
 
     fn describe(&self) -> String {

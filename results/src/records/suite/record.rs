@@ -100,7 +100,8 @@ pub struct Run {
     pub blame: Option<Blame>,
     /// Problems with the machine during the run.
     #[serde(skip_serializing_if = "String::is_empty")]
-    pub trouble: String,
+    #[serde(rename = "trouble")]
+    pub machine_problems: String,
     pub resolution: Resolution,
     /// A hash of the test's load and faults, or empty if unknown. Metrics of runs with different hashes are not
     /// comparable.

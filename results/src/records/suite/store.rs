@@ -2,10 +2,10 @@
 //! its runs in `<test>/<utc-time>-<seed>/`. `history.jsonl` and `corpus.jsonl` are in `<runs>/suites/<suite>/`.
 
 use super::record::{FailingSeed, Plan, Run, RunOutcome, RunReason};
-use crate::records::campaign::{Campaign, Header};
 use crate::records::dir_lock::DirLock;
 use crate::records::lines::{Lines, read_lines};
 use crate::records::run_dir::{Result, create_new, io_error, read_document};
+use crate::records::series::{Header, SeriesDir};
 use itertools::Itertools;
 use serde::Deserialize;
 use std::fs;
@@ -28,7 +28,7 @@ pub struct SuiteDir {
 }
 
 /// The directory of one suite run.
-pub type SuiteRunDir = Campaign<Plan>;
+pub type SuiteRunDir = SeriesDir<Plan>;
 
 impl SuiteDir {
     /// Opens the suite's directory, creating it if necessary. Returns `None` if another process has locked it.
@@ -153,8 +153,6 @@ impl Corpus {
         self.lines.append(failing)
     }
 }
-
-pub const RUNS: &str = <Plan as Header>::LINES;
 
 impl Header for Plan {
     const NAME: &'static str = "suite";

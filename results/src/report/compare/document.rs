@@ -36,11 +36,9 @@ pub fn document(comparison: &Comparison, context: &Context) -> Document {
         .push_details(headline::settings(comparison))
         .push_detail(method(comparison));
     let sections = groups.chain([context.conclusion.not_judged_section(), conditions]);
-    // Comparisons by older versions have no sentence, only the counts.
-    let sentence = or_else(&comparison.sentence, &comparison.sentence());
     let first_line = first_line::qualifications(&context.conclusion)
         .into_iter()
-        .chain([sentence])
+        .chain([comparison.sentence.clone()])
         .join(" ");
     let describe = |side: usize, label: &String| {
         let name = context.names.iter().map(|names| &names[side]);
@@ -61,7 +59,7 @@ pub fn document(comparison: &Comparison, context: &Context) -> Document {
         title: format!("{new} against {base}"),
         heading: "Comparison".into(),
         verdict: badge(&context.conclusion),
-        said: texts(std::iter::once(&first_line).chain(&context.caveats)),
+        conclusions: texts(std::iter::once(&first_line).chain(&context.caveats)),
         facts,
         sections: sections.collect(),
         footer: footer(::text::RELEASE, &[]),
@@ -120,7 +118,7 @@ fn section(comparison: &Comparison, group: &Group, context: &Context) -> Section
     let title = or_else(&group.name, "Metrics");
     let plot = changes(group)
         .into_iter()
-        .map(|plot| Block::Picture(plot, false));
+        .map(|plot| Block::Plot(plot, false));
     let note = probe_latency_note(group.rows.iter().map(|row| row.metric.as_str()));
     let details = std::iter::once(Block::from(table)).chain(note.map(Block::from));
     let details = Vec::from_iter(details.chain(plot));

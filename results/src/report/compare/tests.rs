@@ -69,11 +69,15 @@ fn metric_verdict(comparison: &Comparison, metric: &str) -> Verdict {
     row.expect("the metric is compared").verdict
 }
 
+fn compared(base: &Side, new: &Side, intended: bool) -> Comparison {
+    compare(base, new, intended, ALPHA)
+}
+
 #[test]
 fn two_sets_of_one_build_are_within_noise_in_every_metric_in_19_of_20_tries() {
     let mut random = Random::new(21);
     let within_noise_count = (0..100).filter(|_| {
-        let comparison = compare(
+        let comparison = compared(
             &side(&mut random, 5, 1.0),
             &side(&mut random, 5, 1.0),
             false,
@@ -90,7 +94,7 @@ fn two_sets_of_one_build_are_within_noise_in_every_metric_in_19_of_20_tries() {
 fn a_write_path_slower_by_a_fifth_has_regressed_in_9_of_10_tries() {
     let mut random = Random::new(22);
     let found = (0..20).filter(|_| {
-        let comparison = compare(
+        let comparison = compared(
             &side(&mut random, 6, 1.0),
             &side(&mut random, 6, 1.2),
             false,
@@ -114,11 +118,14 @@ fn runs_of_the_same_seeds_are_compared_in_pairs() {
     let design = |comparison: Comparison| comparison.groups[0].design;
     let (base, mut new) = (seeded(7), seeded(7));
     new.runs.reverse();
-    assert_eq!(design(compare(&base, &new, false)), Design::Paired);
+    assert_eq!(design(compared(&base, &new, false)), Design::Paired);
     // Five pairs cannot reach significance, but five unpaired runs per side can.
-    assert_eq!(design(compare(&seeded(5), &seeded(5), false)), Design::Free);
+    assert_eq!(
+        design(compared(&seeded(5), &seeded(5), false)),
+        Design::Free
+    );
     new.runs[0].results.seed = 100;
-    assert_eq!(design(compare(&base, &new, false)), Design::Free);
+    assert_eq!(design(compared(&base, &new, false)), Design::Free);
 }
 
 #[test]
@@ -127,7 +134,7 @@ fn probe_latency_is_explained_in_every_format() {
     // With one run per side the table is shown directly, and with five it is folded.
     for runs in [1, 5] {
         let base = side(&mut random, runs, 1.0);
-        let comparison = compare(&base, &side(&mut random, runs, 1.0), false);
+        let comparison = compared(&base, &side(&mut random, runs, 1.0), false);
         for output in [
             report(&comparison).terminal(false),
             report(&comparison).markdown(),
@@ -141,7 +148,7 @@ fn probe_latency_is_explained_in_every_format() {
 #[test]
 fn faster_is_improved() {
     let mut random = Random::new(23);
-    let comparison = compare(
+    let comparison = compared(
         &side(&mut random, 6, 1.0),
         &side(&mut random, 6, 0.5),
         false,
@@ -156,7 +163,7 @@ fn faster_is_improved() {
 #[test]
 fn single_runs_are_too_few_and_the_reason_says_how_many_are_enough() {
     let mut random = Random::new(24);
-    let comparison = compare(
+    let comparison = compared(
         &side(&mut random, 1, 1.0),
         &side(&mut random, 1, 3.0),
         false,
@@ -178,17 +185,21 @@ fn another_host_or_load_is_only_comparable_if_intended() {
     for run in &mut new.runs {
         run.circumstances.insert("rate".into(), "400".into());
     }
-    let refused = compare(&base, &new, false).groups[0].not_comparable.clone();
+    let refused = compared(&base, &new, false).groups[0]
+        .not_comparable
+        .clone();
     assert_eq!(refused.as_deref(), Some("different rate: 800 and 400"));
-    let intended = compare(&base, &new, true);
+    let intended = compared(&base, &new, true);
     assert_eq!(intended.groups[0].not_comparable, None);
     assert_eq!(intended.groups[0].subject[0].name, "rate");
     for run in &mut new.runs {
         run.circumstances.insert("host: cores".into(), "64".into());
     }
-    let refused = compare(&base, &new, false).groups[0].not_comparable.clone();
+    let refused = compared(&base, &new, false).groups[0]
+        .not_comparable
+        .clone();
     assert!(refused.is_some_and(|why| why.contains("different host: cores 2 and 64")));
-    let intended = &compare(&base, &new, true).groups[0];
+    let intended = &compared(&base, &new, true).groups[0];
     assert_eq!(intended.not_comparable, None);
     assert!(
         intended
@@ -232,7 +243,7 @@ fn on_netns(runs: usize) -> Side {
 #[test]
 fn if_only_the_environment_differs_the_rows_show_its_overhead() {
     let base = on_netns(6);
-    let comparison = compare(&base, &over_ssh(&base, "boot-1"), false);
+    let comparison = compared(&base, &over_ssh(&base, "boot-1"), false);
     let group = &comparison.groups[0];
     assert_eq!(group.not_comparable, None);
     assert_eq!(
@@ -258,7 +269,7 @@ fn if_only_the_environment_differs_the_rows_show_its_overhead() {
     );
     assert!(text.contains("ran on one machine"), "{text}");
 
-    let other = compare(&base, &over_ssh(&base, "boot-1 boot-2"), false);
+    let other = compared(&base, &over_ssh(&base, "boot-1 boot-2"), false);
     let names = other.groups[0].subject.iter().map(|found| &*found.name);
     assert_eq!(Vec::from_iter(names), ["environment", "n1"]);
     assert_eq!(other.groups[0].subject[1].base, "the controller's machine");
@@ -272,7 +283,7 @@ fn if_only_the_environment_differs_the_rows_show_its_overhead() {
 #[test]
 fn one_run_per_environment_shows_differences_without_a_verdict() {
     let base = on_netns(1);
-    let comparison = compare(&base, &over_ssh(&base, "boot-1"), false);
+    let comparison = compared(&base, &over_ssh(&base, "boot-1"), false);
     let mut rows = comparison.groups[0].rows.iter();
     let row = rows.find(|row| row.metric == "latency.write_p50").unwrap();
     assert_eq!(row.verdict, Verdict::NotJudged);
@@ -297,7 +308,7 @@ fn another_environment_with_another_store_or_other_seeds_is_refused() {
         run.subject.insert("program".into(), "another".into());
         run.results.seed += 100;
     }
-    let group = &compare(&base, &new, false).groups[0];
+    let group = &compared(&base, &new, false).groups[0];
     let refused = group.not_comparable.as_deref().unwrap();
     assert!(
         refused.starts_with("different host: environment netns and ssh"),
@@ -322,7 +333,7 @@ fn cells_are_matched_by_their_settings() {
         }
         all
     };
-    let comparison = compare(&sweep(&["100", "1000"]), &sweep(&["1000", "5000"]), false);
+    let comparison = compared(&sweep(&["100", "1000"]), &sweep(&["1000", "5000"]), false);
     assert_eq!(comparison.groups.len(), 1);
     assert_eq!(comparison.groups[0].name, "checkpoint.every 1000");
     assert_eq!(
@@ -342,7 +353,7 @@ fn a_metric_that_one_side_lacks_is_not_comparable() {
     for run in &mut new.runs {
         run.results.rpo.measured = false;
     }
-    let comparison = compare(&base, &new, false);
+    let comparison = compared(&base, &new, false);
     let mut rows = comparison.groups[0].rows.iter();
     let row = rows.find(|row| row.metric == "rpo.lost").unwrap();
     assert_eq!(row.verdict, Verdict::NotComparable);
@@ -354,7 +365,7 @@ fn all_formats_agree_and_escape_their_content() {
     let mut random = Random::new(28);
     let mut base = side(&mut random, 5, 1.0);
     base.label = "<b>|x".into();
-    let comparison = compare(&base, &side(&mut random, 5, 2.0), false);
+    let comparison = compared(&base, &side(&mut random, 5, 2.0), false);
     for text in [
         report(&comparison).terminal(false),
         report(&comparison).markdown(),
@@ -367,10 +378,10 @@ fn all_formats_agree_and_escape_their_content() {
     let page = report(&comparison).html();
     assert!(page.contains("regressed") && page.contains("&lt;b&gt;|x"));
     assert!(!page.contains("<b>|x") && !page.contains("http://") && !page.contains("https://"));
-    let json = serde_json::to_string(&comparison).unwrap();
-    // The last digits of a float may change in a JSON round trip, but verdicts must not.
-    let read: Comparison = serde_json::from_str(&json).unwrap();
-    assert_eq!(read.sentence(), comparison.sentence());
+    assert_eq!(
+        serde_json::json!(comparison)["sentence"],
+        comparison.sentence
+    );
 }
 
 #[test]
@@ -387,7 +398,7 @@ fn censored_recoveries_make_the_new_side_worse_not_better() {
         ];
         run.results.rto.all.steady = Distribution::from_readings(readings);
     }
-    let comparison = compare(&base, &new, false);
+    let comparison = compared(&base, &new, false);
     assert_eq!(
         metric_verdict(&comparison, "rto.steady_p95"),
         Verdict::Regressed
@@ -400,7 +411,7 @@ fn censored_recoveries_make_the_new_side_worse_not_better() {
     assert!(report(&comparison).terminal(false).contains("≥ 2.00 s"));
     assert!(report(&comparison).html().contains("≥ 2.00 s"));
     // With the sides swapped, the result is an improvement.
-    let swapped = compare(&new, &base, false);
+    let swapped = compared(&new, &base, false);
     assert_eq!(
         metric_verdict(&swapped, "rto.steady_p95"),
         Verdict::Improved
@@ -419,7 +430,7 @@ fn interleaved(random: &mut Random, recovery: f64) -> Comparison {
         }
         side
     });
-    compare_at(&base, &new, true, 0.02)
+    compare(&base, &new, true, 0.02)
 }
 
 #[test]
@@ -542,7 +553,7 @@ fn equal_sides(name: &str, runs: usize) -> [Side; 2] {
 }
 
 fn status([base, new]: &[Side; 2], request: &Request) -> Status {
-    compare(base, new, false)
+    compared(base, new, false)
         .conclude(base, new, request)
         .status()
 }
@@ -630,7 +641,7 @@ fn a_violation_comes_first_and_only_that_of_a_stored_baseline_is_tolerated() {
         let results = &mut sides[side].runs[0].results;
         (results.valid, results.reason) = (Validity::Invalid, "Lost write".into());
         let [base, new] = &sides;
-        let (comparison, mut context) = (compare(base, new, false), Context::new(base, new));
+        let (comparison, mut context) = (compared(base, new, false), Context::new(base, new));
         let request = Request {
             rounds,
             ..Request::default()

@@ -18,7 +18,7 @@ impl Document {
                 format!("## {} {}: {verdict}\n", tone.emoji(), line(&self.heading))
             }
         };
-        for sentence in &self.said {
+        for sentence in &self.conclusions {
             text += &paragraph(sentence);
         }
         let facts = self.all_facts();
@@ -63,7 +63,7 @@ fn render_blocks<'a>(blocks: impl Iterator<Item = &'a Block>) -> String {
 
 fn render_block(block: &Block) -> String {
     match block {
-        Block::Says(text) | Block::Explains(text) => paragraph(text),
+        Block::Paragraph(text) | Block::Explanation(text) => paragraph(text),
         Block::Heading(title) => format!("\n#### {}\n", escaped(title)),
         Block::Facts(facts) => pairs(facts),
         Block::Command(what, command) => render_command(what, command),
@@ -86,7 +86,7 @@ fn render_block(block: &Block) -> String {
             )
         }
         Block::Card(card) => render_card(card),
-        Block::Picture(..) => String::new(),
+        Block::Plot(..) => String::new(),
     }
 }
 
@@ -96,7 +96,7 @@ fn render_card(card: &Card) -> String {
         "\n{} {}, {verdict}: {}\n",
         tone.emoji(),
         line(&strong(&card.name)),
-        line(&card.said)
+        line(&card.text)
     );
     if let Some(meaning) = card.meaning {
         text += &format!("{}\n", escaped(meaning));

@@ -31,10 +31,9 @@ pub struct Document {
     pub verdict: Option<(Tone, String)>,
     pub heading: Text,
     /// The conclusions, a sentence or two each, most important first.
-    pub said: Vec<Text>,
+    pub conclusions: Vec<Text>,
     pub facts: Facts,
-    /// The key metrics.
-    pub figures: Vec<KeyMetric>,
+    pub key_metrics: Vec<KeyMetric>,
     /// Suggested commands, each with a label such as `repeat with`.
     pub commands: Vec<(&'static str, String)>,
     pub sections: Vec<Section>,
@@ -49,7 +48,7 @@ pub struct KeyMetric {
     pub name: &'static str,
     pub value: Text,
     /// The full description, including the value. It is all that the terminal and Markdown formats show.
-    pub said: String,
+    pub description: String,
     pub bad: bool,
 }
 
@@ -66,10 +65,9 @@ pub struct Section {
 
 #[derive(Clone, Debug)]
 pub enum Block {
-    /// A paragraph.
-    Says(Text),
+    Paragraph(Text),
     /// An explanation of how to read the following block.
-    Explains(Text),
+    Explanation(Text),
     Heading(String),
     Facts(Facts),
     Command(&'static str, String),
@@ -80,7 +78,7 @@ pub enum Block {
     /// Preformatted text, such as the contents of a file.
     Verbatim(String),
     /// A plot. The flag is set if it uses the run's time axis, so that the page's shared cursor applies to it.
-    Picture(Plot, bool),
+    Plot(Plot, bool),
     /// Markup for the HTML page, and lines of text that replace it in the other formats.
     Drawn(Markup, Vec<String>),
     Folded(Folded),
@@ -102,8 +100,7 @@ pub struct Card {
     pub name: String,
     /// A sentence that explains the name.
     pub meaning: Option<&'static str>,
-    /// The card's text.
-    pub said: Text,
+    pub text: Text,
     pub blocks: Vec<Block>,
 }
 
@@ -124,8 +121,10 @@ impl Document {
     /// Returns the facts followed by the descriptions of the key metrics.
     fn all_facts(&self) -> Facts {
         let facts = self.facts.clone();
-        let metrics = self.figures.iter();
-        metrics.fold(facts, |facts, metric| facts.with(metric.name, &metric.said))
+        let metrics = self.key_metrics.iter();
+        metrics.fold(facts, |facts, metric| {
+            facts.with(metric.name, &metric.description)
+        })
     }
 }
 
@@ -194,7 +193,7 @@ impl Section {
     /// Adds plots. `shared` is set if they use the run's time axis.
     pub fn plots<P: Borrow<Plot>>(self, plots: impl IntoIterator<Item = P>, shared: bool) -> Self {
         let plots = plots.into_iter();
-        self.push_details(plots.map(|plot| Block::Picture(plot.borrow().clone(), shared)))
+        self.push_details(plots.map(|plot| Block::Plot(plot.borrow().clone(), shared)))
     }
 
     /// Adds blocks, each with a flag for whether the terminal shows it. Empty lists and tables are skipped.
@@ -213,15 +212,11 @@ impl Section {
             .extend(blocks.filter(|(_, block)| has_content(block)));
         self
     }
-
-    pub fn is_empty(&self) -> bool {
-        self.blocks.is_empty()
-    }
 }
 
 /// Returns a block that explains or labels the following block.
 pub fn explained(text: impl Into<Text>) -> Block {
-    Block::Explains(text.into())
+    Block::Explanation(text.into())
 }
 
 pub fn heading(title: impl Into<String>) -> Block {
@@ -244,13 +239,13 @@ impl Block {
 
 impl From<Text> for Block {
     fn from(text: Text) -> Self {
-        Block::Says(text)
+        Block::Paragraph(text)
     }
 }
 
 impl From<&str> for Block {
     fn from(text: &str) -> Self {
-        Block::Says(text.into())
+        Block::Paragraph(text.into())
     }
 }
 

@@ -46,10 +46,10 @@ impl Document {
                 @if let Some((tone, verdict)) = &self.verdict { (verdict_badge(*tone, verdict)) }
                 h1 { (self.heading) }
             }
-            @for sentence in &self.said { p.reason { (sentence) } }
+            @for sentence in &self.conclusions { p.reason { (sentence) } }
             (facts(&self.facts, "facts"))
             @for (what, command) in &self.commands { (render_command(what, command)) }
-            @if !self.figures.is_empty() { div.tiles { @for metric in &self.figures { (tile(metric)) } } }
+            @if !self.key_metrics.is_empty() { div.tiles { @for metric in &self.key_metrics { (tile(metric)) } } }
         }
     }
 
@@ -79,8 +79,8 @@ impl Render for Block {
     fn render(&self) -> Markup {
         html! {
             @match self {
-                Block::Says(text) => p { (text) },
-                Block::Explains(text) => p.lead { (text) },
+                Block::Paragraph(text) => p { (text) },
+                Block::Explanation(text) => p.lead { (text) },
                 Block::Heading(title) => h3 { (title) },
                 Block::Facts(pairs) => (facts(pairs, "facts small")),
                 Block::Command(what, command) => (render_command(what, command)),
@@ -88,7 +88,7 @@ impl Render for Block {
                 Block::Table(table) => (table),
                 Block::Terms(terms) => dl.words { @for (term, meaning) in terms { dt { (term) } dd { (meaning) } } },
                 Block::Verbatim(text) => pre { (text) },
-                Block::Picture(plot, shared) => (framed(plot, *shared)),
+                Block::Plot(plot, shared) => (framed(plot, *shared)),
                 Block::Drawn(markup, _) => (markup),
                 Block::Folded(Folded { id, summary, blocks }) => details id=[id.as_ref()] {
                     summary { (summary) }
@@ -107,7 +107,7 @@ impl Render for Card {
             div.card.flat[self.blocks.is_empty()] {
                 div.line { (verdict_badge(*tone, verdict)) h3 { (self.name) } }
                 div {
-                    @if !self.said.is_empty() { p { (self.said) } }
+                    @if !self.text.is_empty() { p { (self.text) } }
                     @if let Some(meaning) = self.meaning { p.note { (meaning) } }
                     @for block in &self.blocks { (block) }
                 }
@@ -214,7 +214,7 @@ fn render_command(what: &str, command: &str) -> Markup {
 fn tile(metric: &KeyMetric) -> Markup {
     html! {
         div.tile.bad[metric.bad] {
-            div.name { (metric.name) } div.value { (metric.value) } div.note { (metric.said) }
+            div.name { (metric.name) } div.value { (metric.value) } div.note { (metric.description) }
         }
     }
 }

@@ -20,7 +20,7 @@ const ABBREVIATED_SPAN_CHARS: usize = 300;
 impl Document {
     pub fn terminal(&self, colour: bool) -> String {
         let mut text = String::new();
-        for sentence in &self.said {
+        for sentence in &self.conclusions {
             text += &format!("{}\n", plain(sentence));
         }
         let facts = self.all_facts();
@@ -95,7 +95,7 @@ fn render_section(section: &Section) -> String {
 
 fn render_block(block: &Block) -> String {
     match block {
-        Block::Says(text) => format!("  {}\n", plain(text)),
+        Block::Paragraph(text) => format!("  {}\n", plain(text)),
         Block::Heading(title) => format!("\n  {}\n", inline(title)),
         Block::Facts(facts) => pairs(facts),
         Block::Command(what, command) => format!("  {}", render_command(what, command)),
@@ -109,7 +109,7 @@ fn render_block(block: &Block) -> String {
             .map(|line| format!("  {}\n", inline(line)))
             .collect(),
         Block::Card(card) => render_card(card),
-        Block::Explains(_) | Block::Terms(_) | Block::Verbatim(_) | Block::Picture(..) => {
+        Block::Explanation(_) | Block::Terms(_) | Block::Verbatim(_) | Block::Plot(..) => {
             String::new()
         }
         Block::Folded(folded) => {
@@ -132,12 +132,12 @@ fn render_card(card: &Card) -> String {
     let mut text = format!(
         "  {}: {verdict}: {}\n",
         inline(&card.name),
-        plain(&card.said)
+        plain(&card.text)
     );
     let details = card
         .blocks
         .iter()
-        .filter(|block| matches!(block, Block::Says(_) | Block::Command(..)));
+        .filter(|block| matches!(block, Block::Paragraph(_) | Block::Command(..)));
     text.extend(details.map(|block| format!("  {}", render_block(block))));
     text
 }

@@ -14,7 +14,7 @@ fn document() -> Document {
         .number("max", |_| None::<u32>);
     Document {
         verdict: Some((Tone::Bad, "invalid".into())),
-        said: texts([UNSAFE_TEXT]),
+        conclusions: texts([UNSAFE_TEXT]),
         sections: vec![
             Section::new("times", "Times")
                 .push(rows)
@@ -31,7 +31,7 @@ fn invisible_characters_reach_no_page_and_no_plot() {
     let hostile = "a\x1b[31m\u{202e}b";
     let document = Document {
         title: hostile.into(),
-        said: texts([hostile]),
+        conclusions: texts([hostile]),
         sections: vec![Section::new("a", hostile).push(Block::folded(
             hostile,
             vec![Block::Verbatim(hostile.into())],
@@ -63,7 +63,7 @@ fn a_terminal_abbreviates_a_long_value_but_no_command() {
     for value in ["x".repeat(3_000), "x ".repeat(1_500)] {
         let table = Rows::new([&value]).text("setting", |value| *value);
         let mut document = Document {
-            said: texts([format!("Use a={value}: it meets the RTO.")]),
+            conclusions: texts([format!("Use a={value}: it meets the RTO.")]),
             sections: vec![Section::new("a", "A").push(table)],
             ..Document::default()
         };
@@ -180,7 +180,7 @@ fn a_commonmark_parser_reads_the_text_and_the_emphasis_that_were_meant() {
             .push(Block::List(vec![text.clone()]))
             .push(Rows::new([&text]).text("", |text| Text::clone(text)));
         let document = Document {
-            said: vec![text.clone()],
+            conclusions: vec![text.clone()],
             sections: vec![section],
             ..Document::default()
         };
@@ -214,7 +214,7 @@ fn the_summary_of_folded_details_is_html_because_markdown_is_not_read_there() {
 #[test]
 fn a_quoted_log_cannot_give_commands_to_a_ci_runner() {
     let mut document = document();
-    document.said.push("panic: ##[error]word".into());
+    document.conclusions.push("panic: ##[error]word".into());
     assert!(
         document
             .terminal(true)

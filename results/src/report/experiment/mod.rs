@@ -60,11 +60,11 @@ impl<'a> Report<'a> {
             (Status::Valid, Outcome::Change) => "change",
             (Status::Valid, _) => "measured",
         };
-        let mut said = vec![self.sentence().into()];
+        let mut conclusions = vec![self.sentence().into()];
         match (self.summary.violations.first(), advice.chosen) {
-            (Some(violation), _) => said.push(report_of(&violation.run)),
+            (Some(violation), _) => conclusions.push(report_of(&violation.run)),
             (None, Some(chosen)) => {
-                said.extend(experiment.variants[chosen].config_lines.iter().map(code))
+                conclusions.extend(experiment.variants[chosen].config_lines.iter().map(code))
             }
             (None, None) => {}
         }
@@ -93,7 +93,7 @@ impl<'a> Report<'a> {
             title: experiment.title.clone(),
             verdict: Some((status.tone(), verdict.to_owned())),
             heading: format!("{}: correctness, RTO and RPO by {axis}", experiment.system).into(),
-            said,
+            conclusions,
             sections,
             footer: footer(
                 &experiment.version,
@@ -186,7 +186,7 @@ fn violation(check: &Check) -> Card {
         verdict: (Tone::Bad, "invalid".into()),
         name: "run".into(),
         meaning: None,
-        said: check.reason.as_str().into(),
+        text: check.reason.as_str().into(),
         blocks: vec![
             report_of(&check.run).into(),
             Block::Command("repeat with", check.repeat.clone()),

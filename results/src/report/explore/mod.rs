@@ -61,7 +61,7 @@ pub fn document(summary: &Summary, directory: &Path) -> Document {
         title: format!("exploration of {}", exploration.system),
         verdict: Some(verdict(summary)),
         heading: format!("Exploration of {}", exploration.system).into(),
-        said: Vec::from_iter(
+        conclusions: Vec::from_iter(
             [&*summary.reason]
                 .into_iter()
                 .chain(unfinished)
@@ -88,7 +88,7 @@ pub fn document(summary: &Summary, directory: &Path) -> Document {
 pub fn page(summary: &Summary, document: &Document) -> String {
     let mut document = document.clone();
     if !summary.findings.is_empty() {
-        document.said[0] = format!(
+        document.conclusions[0] = format!(
             "It has failed with {}.",
             pluralize(summary.findings.len(), "finding")
         )

@@ -31,7 +31,7 @@ const MAX_NODE_CHARS: usize = 10;
 pub(super) fn blocks(story: &Story) -> [Block; 2] {
     let note = "Each server has a lane, with the faults that hit it or its links below. Fault numbers and times are \
                 those of the run that failed. Point at a shape for details.";
-    [Block::Picture(draw(story), false), explained(note)]
+    [Block::Plot(draw(story), false), explained(note)]
 }
 
 fn draw(story: &Story) -> Plot {

@@ -108,7 +108,7 @@ pub fn growing(series: &Series, faults: &[FaultRecord]) -> [Plot; 2] {
         marks: Marks {
             load_end: end,
             all_healed: end,
-            finale_start: end,
+            final_reads_start: end,
             end,
             ..Marks::default()
         },

@@ -185,7 +185,7 @@ pub(super) fn overview(results: &Results) -> Option<Plot> {
 
 /// Draws the outage in segments until detection, election and the first write, and then a thinner bar until steady state.
 fn segments(canvas: &mut Canvas, x: &Axis, times: &Times<'_>, y: (i32, i32)) {
-    let is_censored = times.rto.cut_off("first_write");
+    let is_censored = times.rto.is_censored("first_write");
     let outage_end = times
         .first_write
         .or(is_censored.then_some(times.rto.window_ms));

@@ -48,7 +48,7 @@ impl Timeline {
         Self {
             from: marks.load_start.saturating_sub(500_000_000),
             to: marks
-                .finale_start
+                .final_reads_start
                 .max(marks.load_end)
                 .max(marks.load_start + 1_000_000_000),
             faults: faults.collect(),

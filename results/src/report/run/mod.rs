@@ -70,9 +70,9 @@ pub fn document(results: &Results, plots: &Plots, spec: &str) -> Document {
         title: format!("{} {} seed {}", results.system, run.name, results.seed),
         verdict: Some(results.conclusion.status().badge()),
         heading: format!("{} under {faults}", results.system).into(),
-        said: texts(conclusions),
+        conclusions: texts(conclusions),
         facts: facts(results),
-        figures: key_metrics(results),
+        key_metrics: key_metrics(results),
         commands: match run.repeat.as_str() {
             "" => Vec::new(),
             command => vec![("repeat with", command.to_owned())],
@@ -162,7 +162,7 @@ fn key_metrics(results: &Results) -> Vec<KeyMetric> {
                 results.format_probed_reading(first.p50())
             }
             .into(),
-            said: match rto.due {
+            description: match rto.due {
                 _ if results.run.unprobed => "not measured: no probes".to_owned(),
                 0 => "no fault hit the leader or a majority".to_owned(),
                 due => format!(
@@ -172,7 +172,7 @@ fn key_metrics(results: &Results) -> Vec<KeyMetric> {
                     results.format_probed_reading(first.max()),
                     first.n,
                     pluralize(due as usize, "fault"),
-                    match first.cut_off {
+                    match first.censored {
                         0 => String::new(),
                         censored_count =>
                             format!("; {censored_count} not recovered before the next fault"),
@@ -181,7 +181,7 @@ fn key_metrics(results: &Results) -> Vec<KeyMetric> {
                     duration(rto.resolution_ms)
                 ),
             },
-            bad: first.cut_off > 0,
+            bad: first.censored > 0,
         },
         KeyMetric {
             name: "RPO",
@@ -191,7 +191,7 @@ fn key_metrics(results: &Results) -> Vec<KeyMetric> {
                 (true, _) => format!("≥ {} lost", count(rpo.lost)),
             }
             .into(),
-            said: backups::rpo_sentence(results)
+            description: backups::rpo_sentence(results)
                 .or(permitted.as_ref().map(ToString::to_string))
                 .unwrap_or_else(|| rpo.sentence()),
             bad: rpo.lost > 0 && permitted.is_none(),
@@ -199,7 +199,7 @@ fn key_metrics(results: &Results) -> Vec<KeyMetric> {
         KeyMetric {
             name: "available",
             value: service.up_ratio.map_or_else(not_measured, percent).into(),
-            said: match service.up_ratio.zip(service.ratio) {
+            description: match service.up_ratio.zip(service.ratio) {
                 None => "not measured: no probe wrote".to_owned(),
                 Some((up, served)) => format!(
                     "{} of the time; {}, longest {}, total {}{stalled}; {} of {} probes served{}",
@@ -226,7 +226,7 @@ fn key_metrics(results: &Results) -> Vec<KeyMetric> {
                     format!("p99 {bound}{}", duration(all.p99_ms))
                 })
                 .into(),
-            said: client_latency.map_or("no operation succeeded".to_owned(), |all| {
+            description: client_latency.map_or("no operation succeeded".to_owned(), |all| {
                 format!(
                     "p50 {bound}{}, p99 {bound}{}, p99.9 {bound}{}, max {bound}{} ({timed})",
                     duration(all.p50_ms),

@@ -71,7 +71,7 @@ fn check(name: &str, verdict: &Verdict, results: &Results) -> Card {
         name: name.to_owned(),
         // The description states what holds in a valid run, so it would contradict any other verdict.
         meaning: meanings::check(name).filter(|_| verdict.valid == Validity::Valid),
-        said: reason.into(),
+        text: reason.into(),
         blocks,
     }
 }
@@ -249,7 +249,7 @@ pub(super) fn faults(results: &Results, plots: &Plots) -> Section {
             let mut blocks = proof(fault);
             for (_, plot) in plots.recovery.iter().filter(|(id, _)| *id == fault.id) {
                 blocks.extend(if embedded_faults.contains(&fault.id) {
-                    vec![Block::Picture(plot.clone(), false)]
+                    vec![Block::Plot(plot.clone(), false)]
                 } else {
                     let file = format!("plots/{}.svg", plot.name);
                     let why = format!(" (this page embeds only the {MAX_EMBEDDED_PLOTS} slowest recoveries)");
@@ -373,7 +373,7 @@ pub(super) fn gates(results: &Results) -> Section {
             verdict: (valid.into(), valid.to_string()),
             name: name.clone(),
             meaning: meanings::gate(name),
-            said: gate.reason.as_str().into(),
+            text: gate.reason.as_str().into(),
             blocks: Vec::new(),
         }
     });

@@ -62,7 +62,7 @@ fn kinds(results: &Results) -> Rows<(&str, &KindRto, u64)> {
     Rows::new(kinds.chain(all))
         .text("after", |(name, ..)| *name)
         .number("faults", |(_, kind, _)| kind.effective)
-        .number("with RTO", |(_, kind, due)| match kind.first_write.cut_off {
+        .number("with RTO", |(_, kind, due)| match kind.first_write.censored {
             0 => due.to_string(),
             censored_count => format!("{due}, {censored_count} censored"),
         })
@@ -110,7 +110,7 @@ pub fn fault_by_fault(results: &Results) -> Table {
             return format!("see {later_fault}");
         }
         match ms {
-            None if rto.cut_off(name) => format_censored(rto.window_ms),
+            None if rto.is_censored(name) => format_censored(rto.window_ms),
             ms => results.format_probed(ms),
         }
     };

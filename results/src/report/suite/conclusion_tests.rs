@@ -91,7 +91,7 @@ impl Records {
 #[track_caller]
 fn assert_reported_as(summary: &Summary, status: Status, seed: u64) {
     assert_eq!(summary.conclusion.status(), status, "seed {seed}");
-    let text = document(summary, None, &[], super::Links::Night).terminal(false);
+    let text = document(summary, None, &[], super::Links::SuiteRun).terminal(false);
     let word = status.to_string().to_uppercase();
     assert!(
         text.starts_with(&format!("{word}: ")),

@@ -86,7 +86,7 @@ pub fn document(
         title: format!("{} {}", summary.name, summary.night),
         verdict: Some(verdict(summary)),
         heading: summary.name.as_str().into(),
-        said: texts(std::iter::once(&summary.sentence).chain(&summary.remarks)),
+        conclusions: texts(std::iter::once(&summary.sentence).chain(&summary.remarks)),
         facts,
         commands: Vec::from_iter(can_resume.then(|| ("resume with", summary.resume.clone()))),
         sections: sections.into(),
@@ -128,7 +128,7 @@ pub(super) fn findings_section(
     let mut commands = Vec::new();
     for status in &failing {
         if failing.len() > 1 {
-            commands.push(Block::Says(format!("{}:", status.name).into()));
+            commands.push(Block::Paragraph(format!("{}:", status.name).into()));
         }
         commands.push(Block::Command("repeat with", status.repeat.clone()));
     }
@@ -144,7 +144,7 @@ pub(super) fn card(summary: &Summary, failure: &TestFailure, links: Links) -> Ca
     let details = failure
         .details()
         .into_iter()
-        .map(|detail| Block::Says((capitalize(&detail) + ".").into()));
+        .map(|detail| Block::Paragraph((capitalize(&detail) + ".").into()));
     let run = failure.run.map_or("", |run| &run.run);
     // The commands refer to files of the run, so omit them if it has been removed.
     let commands = failure
@@ -157,7 +157,7 @@ pub(super) fn card(summary: &Summary, failure: &TestFailure, links: Links) -> Ca
         verdict: (tone(failure.outcome), failure.outcome.to_string()),
         name: failure.test.to_owned() + &seed.unwrap_or_default(),
         meaning: None,
-        said: strong(format!("[{}] ", failure.blame))
+        text: strong(format!("[{}] ", failure.blame))
             + &failure.reason
             + " "
             + links.run(summary, run),
@@ -282,7 +282,7 @@ fn trend_section(summary: &Summary, trends: Option<&[Trend]>) -> Section {
     let Some(trends) = trends else {
         return section;
     };
-    let plot = |trend: &Trend| Block::Picture(plots::trend(trend), false);
+    let plot = |trend: &Trend| Block::Plot(plots::trend(trend), false);
     let (changed, unchanged): (Vec<&Trend>, Vec<&Trend>) =
         trends.iter().partition(|trend| !trend.changes.is_empty());
     let unchanged = summary.tests.iter().filter_map(|test| {

@@ -7,7 +7,7 @@ use crate::suite::Summary;
 #[derive(Clone, Copy, Debug)]
 pub enum Links<'a> {
     /// The report is a file in the directory of the suite run.
-    Night,
+    SuiteRun,
     /// The report is a file in the directory of the suite.
     Suite,
     /// The report is a page of `shakedown serve`. The value is the suite's directory relative to the run store.
@@ -22,7 +22,7 @@ impl Links<'_> {
         match self {
             _ if run.is_empty() => Text::default(),
             _ if suite_run.removed.contains(run) => "(the run was removed)".into(),
-            Links::Night => report_of(run),
+            Links::SuiteRun => report_of(run),
             Links::Suite => report_of(&below),
             Links::Served(suite) => Text::from("report").linked_to(&encoded(
                 &format!("/run/{suite}/{below}").replace("//", "/"),
@@ -33,7 +33,7 @@ impl Links<'_> {
 
     pub(super) fn suite_run(self, suite_run: &Summary, text: Text) -> Text {
         let address = match self {
-            Links::Night | Links::Nowhere => return text,
+            Links::SuiteRun | Links::Nowhere => return text,
             Links::Suite => format!("./{}/report.html", suite_run.night),
             Links::Served(suite) => {
                 format!("/collection/{suite}/{}", suite_run.night).replace("//", "/")

@@ -80,7 +80,7 @@ pub fn document(
     let empty = Document {
         title: format!("suite runs of {suite}"),
         heading: format!("Suite runs of {suite}").into(),
-        said: vec!["This suite has not run yet.".into()],
+        conclusions: vec!["This suite has not run yet.".into()],
         footer: footer(::text::RELEASE, &[]),
         ..Document::default()
     };
@@ -95,7 +95,7 @@ pub fn document(
     };
     Document {
         verdict: Some(verdict(summary)),
-        said: vec![
+        conclusions: vec![
             format!("{state}: {}.", summary.sentence)
                 .replacen(": of ", ", of ", 1)
                 .into(),
@@ -152,7 +152,7 @@ fn failing(suite_runs: &[SuiteRun], findings: &[FindingStatus], links: Links) ->
             }
         };
         let mut card = card(ran[0].summary, failure, links);
-        card.blocks.insert(0, Block::Says(since + passed));
+        card.blocks.insert(0, Block::Paragraph(since + passed));
         Some(((failure.outcome != Outcome::Invalid, streak), card))
     });
     // Sort violations first, and then the most recent failures.

@@ -4,7 +4,7 @@ use crate::suite::trend::Trend;
 use crate::suite::{Run, RunOutcome, Summary};
 
 fn report(summary: &Summary, trends: Option<&[Trend]>) -> crate::report::Document {
-    document(summary, trends, &[], Links::Night)
+    document(summary, trends, &[], Links::SuiteRun)
 }
 
 fn suite_run(runs: Vec<Run>) -> String {

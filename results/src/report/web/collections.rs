@@ -14,6 +14,7 @@ pub enum Kind {
     Tuning,
     Suite,
     Comparison,
+    Exploration,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -26,8 +27,9 @@ pub struct Collection {
     pub runs: usize,
     /// Time of the last modification in UTC, to the second.
     pub changed: String,
-    /// The summary, if this is a suite run.
-    pub night: Option<Summary>,
+    pub verdict: Option<(Tone, String)>,
+    /// How much it has tested, such as `12 runs`.
+    pub size: String,
     /// File name of the Markdown report, if there is one.
     pub markdown: Option<&'static str>,
 }
@@ -39,49 +41,32 @@ impl Kind {
             Kind::Tuning => "tuning",
             Kind::Suite => "suite",
             Kind::Comparison => "comparison",
+            Kind::Exploration => "exploration",
         }
     }
 }
 
-/// A collection as the pages show it. Unlike [`Kind`], this can also be an exploration.
-#[derive(Clone, Debug)]
-pub struct Entry {
-    collection: Collection,
-    kind: &'static str,
-    verdict: Option<(Tone, String)>,
-    size: String,
-}
-
-impl Entry {
-    pub fn new(collection: Collection) -> Self {
-        let suite_run = collection.night.as_ref();
-        Self {
-            kind: collection.kind.word(),
-            verdict: suite_run.map(verdict),
-            size: suite_run.map_or_else(|| pluralize(collection.runs, "run"), Summary::size),
-            collection,
-        }
+impl Collection {
+    /// Takes the verdict and the size from the summary of a suite run.
+    pub fn describe_suite_run(&mut self, summary: &Summary) {
+        self.verdict = Some(verdict(summary));
+        self.size = summary.size();
     }
 
-    /// Returns the entry of an exploration. It always has a report if its records can be read.
-    pub fn exploration(collection: Collection, summary: Option<&explore::Summary>) -> Self {
-        let mut entry = Self::new(collection);
-        entry.kind = "exploration";
-        if let Some(summary) = summary {
-            entry.collection.report = Some("report.html");
-            entry.verdict = Some(explore::verdict(summary));
-            entry.size = format!(
-                "{}, {}",
-                pluralize(summary.injections, "injection"),
-                pluralize(summary.findings.len(), "finding")
-            );
-        }
-        entry
+    /// Takes the verdict and the size from the summary of an exploration, which can always be shown as a report.
+    pub fn describe_exploration(&mut self, summary: &explore::Summary) {
+        self.report = Some("report.html");
+        self.verdict = Some(explore::verdict(summary));
+        self.size = format!(
+            "{}, {}",
+            pluralize(summary.injections, "injection"),
+            pluralize(summary.findings.len(), "finding")
+        );
     }
 
     /// Renders the page of the collection, with its report embedded.
     pub fn page(&self) -> String {
-        let (collection, kind) = (&self.collection, self.kind);
+        let (collection, kind) = (self, self.kind.word());
         let content = html! {
             p.crumbs { a href="/collections" { "Sweeps and suites" } " / " (collection.id) }
             h1 { (kind) " " (collection.id) }
@@ -97,15 +82,8 @@ impl Entry {
 }
 
 /// Renders the list of all collections, most recently modified first.
-pub fn render(collections: &[Collection]) -> String {
-    list(collections.iter().cloned().map(Entry::new).collect())
-}
-
-/// Like [`render`], for entries of any kind.
-pub fn list(mut shown: Vec<Entry>) -> String {
-    shown.sort_by(|Entry { collection: a, .. }, Entry { collection: b, .. }| {
-        (&b.changed, &b.id).cmp(&(&a.changed, &a.id))
-    });
+pub fn list(mut shown: Vec<Collection>) -> String {
+    shown.sort_by(|a, b| (&b.changed, &b.id).cmp(&(&a.changed, &a.id)));
     let content = html! {
         h1 { "Sweeps and suites" }
         @if shown.is_empty() {
@@ -118,13 +96,13 @@ pub fn list(mut shown: Vec<Entry>) -> String {
                         th title="base of a comparison" { "base" } th title="new in a comparison" { "new" }
                         th { "kind" } th { "verdict" } th { "directory" } th { "size" } th { "changed, UTC" } th { "report" }
                     } }
-                    tbody { @for Entry { collection, kind, verdict, size } in shown {
+                    tbody { @for collection in shown {
                         tr data-run {
                             (super::list::checkboxes(&collection.id, collection.runs > 0))
-                            td { (kind) }
-                            td { @if let Some((tone, word)) = verdict { (badged(tone, word)) } }
+                            td { (collection.kind.word()) }
+                            td { @if let Some((tone, word)) = collection.verdict { (badged(tone, word)) } }
                             td { a href={ "/collection/" (collection.id) } { (collection.id) } }
-                            td { (size) }
+                            td { (collection.size) }
                             td { (collection.changed) }
                             td data-name="report" { @if collection.report.is_some() { "yes" } @else { "not yet" } }
                         }
@@ -138,11 +116,6 @@ pub fn list(mut shown: Vec<Entry>) -> String {
         }
     };
     page("Sweeps and suites", Section::Collections, content)
-}
-
-/// Renders the page of one collection, with its report embedded.
-pub fn one(collection: &Collection) -> String {
-    Entry::new(collection.clone()).page()
 }
 
 fn framed(collection: &Collection, kind: &str) -> Markup {

@@ -56,7 +56,7 @@ pub enum Section {
     Collections,
     Elsewhere,
     /// The list of suite runs.
-    Nights,
+    SuiteRuns,
 }
 
 /// Wraps content in the common page layout.
@@ -72,7 +72,7 @@ pub(crate) fn with_head(
 ) -> String {
     let links = [
         ("Runs", "/", Section::Runs),
-        ("Suite runs", "/nights", Section::Nights),
+        ("Suite runs", "/nights", Section::SuiteRuns),
         ("Trend", "/trend", Section::Trend),
         ("Sweeps and suites", "/collections", Section::Collections),
     ];

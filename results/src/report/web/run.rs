@@ -59,7 +59,7 @@ fn header(row: &Row, results: &Results) -> Markup {
     let mut document = run::document(results, &Plots::default(), "");
     if let Some(missed) = &row.missed {
         document.verdict = Some((Tone::Bad, Outcome::Missed.to_string()));
-        document.said.insert(0, missed.into());
+        document.conclusions.insert(0, missed.into());
     }
     html! {
         (document.head())

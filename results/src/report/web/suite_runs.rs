@@ -32,7 +32,7 @@ pub fn render(
             p { "Each " code { "shakedown suite" } " creates one." }
         }
     };
-    page("Suite runs", Section::Nights, content)
+    page("Suite runs", Section::SuiteRuns, content)
 }
 
 /// Renders one suite run with its findings. `suite` is the directory of its suite.
@@ -53,5 +53,5 @@ pub fn one(
         }
         (document.body())
     };
-    page(&document.title, Section::Nights, content)
+    page(&document.title, Section::SuiteRuns, content)
 }

@@ -79,7 +79,7 @@ fn no_page_loads_external_resources_or_executes_recorded_text() {
             &live::LiveState::default(),
         ),
         trend::render(&rows(3), "nightly", "rpo.lost"),
-        collections::render(&[]),
+        collections::list(Vec::new()),
         refused("Not found", "<script>"),
     ];
     for page in pages {

@@ -168,7 +168,7 @@ fn a_node_that_had_not_caught_up_is_not_left_out() {
         }
     }
     let rejoin = measure(&recorded).rto.all.rejoin;
-    assert_eq!((rejoin.n, rejoin.cut_off, rejoin.max_ms), (5, 1, None));
+    assert_eq!((rejoin.n, rejoin.censored, rejoin.max_ms), (5, 1, None));
     // The bound extends to the end of the run, at 63 s.
     assert_near(rejoin.max_at_least_ms, 17_000.0, 0.001);
 }

@@ -215,15 +215,15 @@ fn a_burst_after_an_outage_does_not_mask_it() {
 fn a_censored_recovery_counts_as_longer_than_completed_ones() {
     let results = measure(&with_an_early_fault());
     let first = &results.rto.all.first_success;
-    assert_eq!((first.n, first.cut_off), (3, 1));
+    assert_eq!((first.n, first.censored), (3, 1));
     assert_near(first.p50_ms, 4_001.0, 0.001);
     assert_eq!((first.p95_ms, first.max_ms), (None, None));
     // One recovery took 4 s, which is a lower bound on the longest.
     assert_near(first.p95_at_least_ms, 4_001.0, 0.001);
     // The time to steady state after the first fault is censored too.
-    assert_eq!(results.rto.all.steady.cut_off, 1);
+    assert_eq!(results.rto.all.steady.censored, 1);
     assert_eq!(results.rto.all.steady.p95_ms, None);
-    assert_eq!(clean().rto.all.steady.cut_off, 0);
+    assert_eq!(clean().rto.all.steady.censored, 0);
 }
 
 #[test]

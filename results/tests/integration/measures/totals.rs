@@ -81,7 +81,7 @@ fn operations_per_second_are_those_of_the_load_alone() {
         .into_iter()
         .map(|mut event| {
             event.process.0 += 50_000_000;
-            event.time = recorded.marks.finale_start + event.time / 100;
+            event.time = recorded.marks.final_reads_start + event.time / 100;
             event
         });
     recorded

@@ -94,7 +94,7 @@ impl Engine {
     /// Writes a checkpoint of the current state. Returns `None` if the newest checkpoint is already up to date.
     pub fn checkpoint(&mut self, to: &mut Checkpoints, plan: Plan) -> Result<Option<FileRef>> {
         let captured = Captured::state(self.machine.capture());
-        Ok(to.write(&self.meta(), &captured, plan, 0)?)
+        Ok(to.write(&self.meta(), &captured, plan, 0, None)?)
     }
 }
 
@@ -153,7 +153,7 @@ pub fn raft_config(id: ServerId, members: BTreeSet<ServerId>) -> raft::Config {
         members,
         election_ticks: 30,
         heartbeat_ticks: 5,
-        patience_ticks: 15,
+        min_timeout_ticks: 15,
         cluster: None,
         lease_ms: None,
         seed: 1,

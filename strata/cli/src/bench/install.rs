@@ -98,7 +98,7 @@ impl<'a> Pair<'a> {
         let base = live.applied();
         let mut checkpoints = checkpoints(dir, Mode::Incremental)?;
         let captured = Captured::state(live.capture());
-        checkpoints.write(&meta(base, MEMBERS), &captured, Plan::FULL, 0)?;
+        checkpoints.write(&meta(base, MEMBERS), &captured, Plan::FULL, 0, None)?;
         Ok(Self {
             leader: raft(LEADER, state.applied())?,
             follower: raft(FOLLOWER, base)?,

@@ -12,8 +12,9 @@ use std::time::Instant;
 use strata::checkpoint::Policy;
 use strata::disk::RealDisk;
 use strata::log::Segments;
+use strata::shards::Layout;
 use strata::store::{self, Recovered};
-use strata::types::{Entry, EntryKind, HardState};
+use strata::types::{Entry, EntryKind, HardState, ServerId, ShardId};
 
 #[derive(Debug, Args)]
 pub struct Replay {
@@ -56,7 +57,15 @@ impl Replay {
         let disk = Arc::new(RealDisk::open(&scratch.dir("replay")?)?);
         let open = |threads| -> Result<Recovered> {
             let segments = Segments::with_size(32 << 20);
-            let opened = store::open(disk.clone(), segments, 1, Policy::default(), threads)?;
+            let opened = store::open(
+                ServerId(1),
+                &Layout::default(),
+                disk.clone(),
+                segments,
+                1,
+                Policy::default(),
+                threads,
+            )?;
             Ok(opened.load()?)
         };
         self.fill(open(1)?)?;
@@ -108,7 +117,7 @@ impl Replay {
                     vote: None,
                     commit: index,
                 };
-                log.append(None, &batch, Some(state), 1)?;
+                log.append(ShardId(0), None, &batch, Some(state), 1)?;
                 batch.clear();
             }
         }

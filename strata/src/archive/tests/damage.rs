@@ -10,8 +10,9 @@ use crate::archive::{MemoryObjects, Objects};
 use crate::disk::SimDisk;
 use crate::log::Segments;
 use crate::offline::Point;
+use crate::shards::Layout;
 use crate::store::{self, StoreError};
-use crate::types::{ClusterId, Lineage};
+use crate::types::{ClusterId, Lineage, ServerId};
 use std::sync::Arc;
 
 const DAMAGES: [fn(&MemoryObjects, &str); 2] = [
@@ -164,6 +165,8 @@ fn a_gap_in_one_shard_is_reported_and_the_partial_directory_is_reused() {
         "{error}"
     );
     let opened = store::open(
+        ServerId(1),
+        &Layout::default(),
         disk.clone(),
         Segments::with_size(1 << 20),
         1,

@@ -22,12 +22,12 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 
 pub(crate) const EAGER_MERGE: MergeSettings = MergeSettings {
-    pieces: 4,
-    per_folder: 3,
+    chunks: 4,
+    per_directory: 3,
     at_once: 1,
 };
 pub(crate) const NEVER_MERGE: MergeSettings = MergeSettings {
-    pieces: usize::MAX,
+    chunks: usize::MAX,
     ..EAGER_MERGE
 };
 
@@ -202,8 +202,8 @@ impl Objects for RecordingStorage {
         Ok(listed)
     }
 
-    fn folders(&self, directory: &str) -> Result<Vec<String>> {
-        self.objects.folders(directory)
+    fn subdirectories(&self, directory: &str) -> Result<Vec<String>> {
+        self.objects.subdirectories(directory)
     }
 
     fn remove(&self, name: &str) -> Result<()> {
@@ -295,9 +295,9 @@ fn a_checkpoint_lists_no_more_of_a_long_log_than_of_a_short_one() {
         "{listed} names, for 40 checkpoints and 400 chunks"
     );
     let shard = Shard::new(ClusterId(7), 0);
-    assert!(storage.list(&shard.log()).unwrap().len() < 2 * EAGER_MERGE.pieces);
+    assert!(storage.list(&shard.log()).unwrap().len() < 2 * EAGER_MERGE.chunks);
     assert!(
-        storage.folders(&shard.joined()).unwrap().len() < 40,
+        storage.subdirectories(&shard.joined()).unwrap().len() < 40,
         "old directories are removed"
     );
     for index in (220..=601).step_by(23) {
@@ -337,7 +337,7 @@ fn snapshots_are_found_within_joined_objects_and_can_be_named() {
         &objects,
         1,
         MergeSettings {
-            pieces: 3,
+            chunks: 3,
             ..EAGER_MERGE
         },
     )

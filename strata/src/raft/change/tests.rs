@@ -7,7 +7,7 @@ fn single_node_leader() -> Raft {
         members: [ServerId(1)].into(),
         election_ticks: 10,
         heartbeat_ticks: 2,
-        patience_ticks: 6,
+        min_timeout_ticks: 6,
         cluster: None,
         lease_ms: None,
         seed: 1,

@@ -2,10 +2,10 @@
 
 use crate::generate::{self, Kind, Planted};
 use crate::history::Operation;
+use crate::linearizability::procedures::Decision;
 use crate::linearizability::search::{Limits, SearchOutcome};
 use crate::linearizability::{Linearizable, explain, objects};
 use crate::model::{Counter, FifoQueue, Log, Model, Set};
-use crate::special::Decision;
 use crate::{Op, Ret, Validity};
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Searches for a strictly serializable order with the [guided search](crate::guided::registers), which, unlike the
+//! Searches for a strictly serializable order with the [guided search](crate::linearizability::heuristics::registers), which, unlike the
 //! [`sweep`](super::sweep), can backtrack.
 
 use super::super::infer::time;
@@ -6,10 +6,10 @@ use super::super::intern::{Transactions, TxnId};
 use super::sweep::explains;
 use super::versions::{INITIAL, Versions};
 use crate::graph::Rows;
-use crate::guided::registers::{Problem, find_order};
-use crate::guided::{BYTES_PER_OPERATION, Effort};
+use crate::linearizability::heuristics::registers::{Problem, find_order};
+use crate::linearizability::heuristics::{BYTES_PER_OPERATION, Effort};
+use crate::linearizability::procedures::{NO_DEADLINE, position};
 use crate::meter::{Exhausted, Meter};
-use crate::special::{NO_DEADLINE, position};
 
 /// Returns whether the search finds an order that respects real time and explains all reads.
 pub(super) fn has_order(

@@ -44,7 +44,7 @@ const MIN_BUDGET_SHARE: f64 = 0.75;
 #[command(next_help_heading = "All sides")]
 pub(super) struct SideFlags {
     /// Comma-separated faults: kill-leader, pause-leader, partition, kill-all, lag, power-loss, kill-follower; or none. Default: all but kill-follower. The speed is always measured
-    #[arg(long, alias = "nemesis", value_name = "FAULTS", value_delimiter = ',', value_parser = fault)]
+    #[arg(long, value_name = "FAULTS", value_delimiter = ',', value_parser = fault)]
     after: Vec<Fault>,
     /// Size of the data; default: 8MiB
     #[arg(long, value_name = "SIZE", value_parser = state)]

@@ -41,7 +41,7 @@ impl Planner<'_> {
 
         let run_writes_per_s = design
             .writes_per_s
-            .min(BACKGROUND_SHARE * capacity.speed.most_per_s / self.cluster_slowdown());
+            .min(BACKGROUND_SHARE * capacity.speed.max_per_s / self.cluster_slowdown());
         let logs = (0..design.variants.len()).map(|variant| {
             target_log(
                 design,
@@ -73,7 +73,7 @@ impl Planner<'_> {
     }
 
     fn cell_s(&self, layout: &Layout, cell: &Cell) -> f64 {
-        let (design, max_per_s) = (&layout.design, self.capacity.speed.most_per_s);
+        let (design, max_per_s) = (&layout.design, self.capacity.speed.max_per_s);
         let interval = self.interval(design, cell.variant, cell.state_bytes);
         if cell.method == Method::Crash {
             let parts = layout
@@ -117,7 +117,7 @@ impl Planner<'_> {
         let filling_s = if is_watched && cycle_s.is_finite() {
             CYCLES_TO_ALIGN * cycle_s
         } else {
-            log / capacity.speed.most_per_s
+            log / capacity.speed.max_per_s
         };
         let restart_s = |bytes: f64| {
             let throttled_s = self
@@ -147,7 +147,7 @@ impl Planner<'_> {
         let parts = faults.iter().map(|fault| match fault {
             Fault::Control => costs_s,
             Fault::Lag => {
-                self.plan.downtime_s * design.writes_per_s / capacity.speed.most_per_s
+                self.plan.downtime_s * design.writes_per_s / capacity.speed.max_per_s
                     + restart_s(state_bytes as f64)
                     + SETTLING_S
             }

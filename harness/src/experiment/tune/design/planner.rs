@@ -155,7 +155,7 @@ impl Planner<'_> {
     }
 
     fn with_economy(&self, state_bytes: u64, economy: Economy) -> Layout {
-        let max_per_s = self.capacity.speed.most_per_s;
+        let max_per_s = self.capacity.speed.max_per_s;
         let rate = self
             .plan
             .requested_writes_per_s

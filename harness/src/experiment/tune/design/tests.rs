@@ -47,7 +47,7 @@ fn plan(
         is_clonable: true,
         ..Capacity::from_speed(Speed {
             deploy_s: 1.0,
-            most_per_s: 10_000.0,
+            max_per_s: 10_000.0,
         })
     };
     change(&mut experiment, &mut plan, &mut capacity);

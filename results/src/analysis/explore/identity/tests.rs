@@ -79,7 +79,7 @@ fn a_crash_of_the_earlier_release_is_known_by_its_error_and_hides_no_loss() {
     let entry = json!({"name": "a", "title": "", "issue": "", "system": "", "accepted": "2026", "matches": matches});
     let mut entry: KnownFinding = from_value(entry).unwrap();
     for _ in 0..2 {
-        entry.normalize();
+        crate::migrate::known_finding(&mut entry);
         assert!(entry.matches.matches(&crash_loop("bad index #")));
         assert!(!entry.matches.matches(&crash_loop("bad term #")));
         assert!(!entry.matches.matches(&seen(

@@ -69,7 +69,7 @@ impl<'a> ComparisonReport<'a> {
             title: experiment.title.clone(),
             verdict: Some((status.tone(), verdict.to_owned())),
             heading: experiment.title.as_str().into(),
-            said: texts(
+            conclusions: texts(
                 first
                     .into_iter()
                     .chain(self.sides().map(|side| self.sentence(side))),
@@ -132,7 +132,7 @@ impl<'a> ComparisonReport<'a> {
                     verdict: (Tone::Doubt, "documented".into()),
                     name: name.clone(),
                     meaning: None,
-                    said: Text::from(format!("{about}. ")) + cited("Its manual says so.", &source),
+                    text: Text::from(format!("{about}. ")) + cited("Its manual says so.", &source),
                     blocks: vec![Block::List(
                         runs.iter()
                             .map(|check| {

@@ -10,7 +10,7 @@
 
 use super::problem::OpId;
 use super::sweep::{CHECKPOINT_INTERVAL, Choice, Rescue, Sweep, Violation};
-use crate::guided::{Effort, mix};
+use crate::linearizability::heuristics::{Effort, mix};
 
 /// Number of attempts with each [`Strategy`]. No single strategy resolves all violations.
 const ATTEMPTS_PER_STRATEGY: u32 = 200;

@@ -1,6 +1,6 @@
 //! The operations of one stack, with values and times interned as integers.
 
-use crate::special::{NO_DEADLINE, Span};
+use crate::linearizability::procedures::{NO_DEADLINE, Span};
 use crate::{Op, Ret, Value};
 use rustc_hash::FxHashMap;
 

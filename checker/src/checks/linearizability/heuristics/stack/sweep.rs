@@ -1,7 +1,7 @@
 //! Replays the history of a stack with given choices for its pops. The replay can be rewound to a checkpoint.
 
 use super::problem::{EMPTY, OpId, Problem, called_by};
-use crate::guided::{mix, pair};
+use crate::linearizability::heuristics::{mix, pair};
 
 /// Number of events between checkpoints.
 pub(super) const CHECKPOINT_INTERVAL: usize = 8;

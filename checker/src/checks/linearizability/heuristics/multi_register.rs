@@ -3,7 +3,7 @@
 use super::Effort;
 use super::registers::{self, Problem, ValueId};
 use crate::graph::Rows;
-use crate::special::Span;
+use crate::linearizability::procedures::Span;
 use crate::{Key, Mop, MopResult, Op, Ret, Value};
 use rustc_hash::FxHashMap;
 

@@ -14,7 +14,7 @@
 
 use super::{Effort, mix, pair};
 use crate::graph::Rows;
-use crate::special::NO_DEADLINE;
+use crate::linearizability::procedures::NO_DEADLINE;
 use rustc_hash::FxHashMap;
 
 /// A transaction's index in call order.

@@ -12,7 +12,7 @@ mod repair;
 mod sweep;
 
 use super::Effort;
-use crate::special::Span;
+use crate::linearizability::procedures::Span;
 use problem::Problem;
 use repair::Repair;
 use sweep::Sweep;

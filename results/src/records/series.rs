@@ -1,11 +1,11 @@
-//! The directory of a resumable campaign: an experiment, an exploration or a suite run.
+//! The directory of a resumable series: an experiment, an exploration or a suite run.
 //!
 //! | file | content | written |
 //! |---|---|---|
 //! | `experiment.json`, `explore.json`, `suite.json` | the [`Header`] | before the first run, and when the targets or the time change |
 //! | `measurements.jsonl`, `rounds.jsonl`, `suite.jsonl` | a line per run | as each run finishes |
 //! | `runs/`, or a directory per test in a suite run | the run directories | by the runs |
-//! | `results.json`, `report.html` and others | the reports | whenever the campaign stops |
+//! | `results.json`, `report.html` and others | the reports | whenever the series stops |
 
 use super::format::{self, Numbered};
 use super::lines::{Lines, read_lines};
@@ -15,7 +15,7 @@ use serde::de::DeserializeOwned;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
-/// The configuration of a campaign, which is fixed before the first run.
+/// The configuration of a series, which is fixed before the first run.
 pub trait Header: Serialize + DeserializeOwned {
     /// Name of the header file, without `.json`.
     const NAME: &'static str;
@@ -26,23 +26,23 @@ pub trait Header: Serialize + DeserializeOwned {
     type Line: Serialize + DeserializeOwned;
 }
 
-pub struct Campaign<H: Header> {
+pub struct SeriesDir<H: Header> {
     path: PathBuf,
     lines: OnceLock<Lines<H::Line>>,
 }
 
-impl<H: Header> Campaign<H> {
-    /// Creates a campaign in a directory, which must not hold one yet.
+impl<H: Header> SeriesDir<H> {
+    /// Creates a series in a directory, which must not hold one yet.
     pub fn create(path: &Path, spec: &str, header: &H) -> Result<Self> {
         std::fs::create_dir_all(path).map_err(io_error("create", path))?;
         replace(&Self::spec(path), spec.as_bytes())?;
-        let campaign = Self::at(path);
+        let series = Self::at(path);
         // Write the header last, because its presence marks the directory as complete.
-        campaign.write_header(header)?;
-        Ok(campaign)
+        series.write_header(header)?;
+        Ok(series)
     }
 
-    /// Returns a handle for the campaign in this directory, without accessing the disk.
+    /// Returns a handle for the series in this directory, without accessing the disk.
     pub fn at(path: &Path) -> Self {
         Self {
             path: path.to_owned(),
@@ -50,7 +50,7 @@ impl<H: Header> Campaign<H> {
         }
     }
 
-    /// Returns whether a directory holds a campaign of this kind.
+    /// Returns whether a directory holds a series of this kind.
     pub fn exists_at(path: &Path) -> bool {
         header(path, H::NAME).is_file()
     }
@@ -117,12 +117,12 @@ impl<H: Header> Campaign<H> {
         lines.sync()
     }
 
-    /// Returns the lines of all recorded runs. It does not write, so it is safe while the campaign is running.
+    /// Returns the lines of all recorded runs. It does not write, so it is safe while the series is running.
     pub fn lines(&self) -> Result<Vec<H::Line>> {
         Ok(read_lines(&self.path.join(H::LINES))?.items)
     }
 
-    /// Atomically writes a file in the campaign's directory.
+    /// Atomically writes a file in the directory of the series.
     pub fn write(&self, name: &str, text: &str) -> Result<()> {
         replace(&self.path.join(name), text.as_bytes())
     }
