@@ -32,13 +32,14 @@ fn trials(sweep_dir: &std::path::Path) -> Vec<Value> {
 }
 
 fn keys(trials: &[Value]) -> Vec<String> {
-    // The name of a run ends in its seed.
+    // The name of a run ends in its seed, and in a number if a killed run began in the same second.
     let key = |trial: &Value| {
         let (_, seed) = trial["check"]["run"]
             .as_str()
             .unwrap()
             .rsplit_once('-')
             .unwrap();
+        let seed = seed.split('.').next().unwrap();
         format!("{}/{} {seed}", trial["cell"], trial["round"])
     };
     let mut keys: Vec<String> = trials.iter().map(key).collect();
