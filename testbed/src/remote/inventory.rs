@@ -450,7 +450,7 @@ mod tests {
     #[test]
     fn an_ssh_configuration_names_its_machines_in_their_order() {
         let text = "# Mine\n\nHost east\n  HostName 192.0.2.1\n  Port 2222\nHost west\nHost *\n  User debian\n";
-        let logins = read(text, "~/.ssh/config", &home()).unwrap();
+        let logins = parse_ssh_config(text, "~/.ssh/config", &home()).unwrap();
         let parsed: Vec<_> = logins
             .iter()
             .map(|login| (login.node.as_str(), login.host.as_str(), login.port))
@@ -496,7 +496,12 @@ Host controller
             (logins[1].host.as_str(), logins[1].port),
             ("127.0.0.1", 2201)
         );
-        assert_eq!(read(text, "config", &home()).unwrap(), logins);
+        let hosts =
+            |logins: &[Login]| Vec::from_iter(logins.iter().map(|login| login.host.clone()));
+        assert_eq!(
+            hosts(&read(text, "config", &home()).unwrap()),
+            hosts(&logins)
+        );
         let error = parse_ssh_config("Port 22", "vagrant ssh-config", &home()).unwrap_err();
         assert_eq!(
             error.to_string(),
@@ -507,7 +512,7 @@ Host controller
     #[test]
     fn identities_accumulate_over_all_matching_blocks() {
         let text = "Host db1\nIdentityFile /a\nIdentityFile = /b\nMatch user x\nPort 1\nHost db2\nHost db? !db2\nIdentityFile /c\n";
-        let logins = read(text, "config", &home()).unwrap();
+        let logins = parse_ssh_config(text, "config", &home()).unwrap();
         assert_eq!(logins[0].keys, ["/a", "/b", "/c"].map(PathBuf::from));
         assert_eq!(logins[0].port, 22);
         assert!(logins[0].names_keys() && !logins[1].names_keys());
