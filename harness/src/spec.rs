@@ -17,6 +17,7 @@ use text::units::field;
 use text::yaml::Document;
 
 pub mod files;
+pub mod link;
 pub mod load;
 pub(crate) mod paths;
 pub(crate) mod renamed;
@@ -72,6 +73,9 @@ pub(crate) struct TestSpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub inventory: Option<PathBuf>,
     pub nodes: usize,
+    /// The limits of the network between the servers, from the end of the prefill on.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub link: Option<link::Link>,
     pub workloads: Vec<String>,
     /// Bytes that are written before the run, under keys that no workload uses.
     pub prefill: Size,
@@ -212,6 +216,7 @@ impl Default for TestSpec {
             env: "auto".into(),
             inventory: None,
             nodes: 5,
+            link: None,
             workloads: vec!["register".into(), "ledger".into()],
             prefill: Size(1 << 20),
             overwrites: None,
@@ -334,6 +339,9 @@ impl TestSpec {
         within(&bounds)?;
         if let Some(background) = &self.background {
             background.validate()?;
+        }
+        if let Some(link) = &self.link {
+            link.validate(self.environment())?;
         }
         self.load.iter().try_for_each(|rule| rule.validate(self))?;
         if self.workloads.is_empty() {

@@ -72,6 +72,10 @@ pub trait Observer: Send {
     fn postpones(&mut self) -> Option<String> {
         None
     }
+    /// Returns which server is still catching up, if the next fault should wait for it. The observer must bound the delay.
+    fn catching_up(&mut self) -> Option<String> {
+        None
+    }
     /// Returns whether the servers have recovered from the last fault and their data have been checked. An exploration waits
     /// for that after each episode.
     fn has_verified(&mut self) -> bool {
@@ -322,7 +326,7 @@ impl<'a> Run<'a> {
         Ok(Flow::Stop)
     }
 
-    /// Waits until the cluster is healthy or a timeout expires, and returns its state. Returns `None` if the run is
+    /// Waits until the servers have caught up, and the cluster is healthy or a timeout expires. Returns its state, or `None` if the run is
     /// stopping.
     async fn settle(&self, fault: &ScheduledFault) -> Result<Option<View>> {
         let start = Instant::now();
@@ -332,7 +336,9 @@ impl<'a> Run<'a> {
         loop {
             let view = View::take(self.ctx).await;
             let is_due = fault.awaits_transient() || fault.kind == FaultKind::Join;
-            let Some(reason) = view.why_unhealthy().filter(|_| !is_due) else {
+            let catching_up = self.observer.lock().catching_up();
+            let reason = catching_up.clone().or_else(|| view.why_unhealthy());
+            let Some(reason) = reason.filter(|_| !is_due) else {
                 return Ok(Some(view));
             };
             let limit = if needs_leader && view.leader().is_none() {
@@ -342,7 +348,7 @@ impl<'a> Run<'a> {
             } else {
                 SETTLE_TIMEOUT
             };
-            if start.elapsed() >= limit {
+            if start.elapsed() >= limit && catching_up.is_none() {
                 return Ok(Some(view));
             }
             if !notified {

@@ -125,7 +125,7 @@ mod tests {
     fn an_unknown_system_is_refused_with_the_list() {
         assert_eq!(
             refusal("strat", Options::default()),
-            "unknown system `strat`; did you mean `strata`?; known: strata, null, etcd, rqlite, redis-sentinel, redis-cluster, redis-rdb, postgresql, postgresql-single, galera, \
+            "unknown system `strat`; did you mean `strata`?; known: strata, null, etcd, rqlite, consul, redis-sentinel, redis-cluster, redis-rdb, postgresql, postgresql-single, galera, \
              zookeeper, nats, rabbitmq, cassandra, kafka, flink, mongodb, sqlite, rocksdb, duckdb, litestream, slatedb; or a file that describes yours"
         );
     }

@@ -147,6 +147,15 @@ pub struct HeldRequests {
     pub is_delivering: bool,
 }
 
+/// What a link can carry when it has no fault. The default is unlimited.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct LinkCapacity {
+    /// All limited links of one sender share this rate, as they would share its network card.
+    pub bytes_per_s: Option<u64>,
+    /// The delay of every packet, to which that of a fault is added.
+    pub delay: Duration,
+}
+
 /// The loss, duplication and delay of a link that is not cut. The default is a perfect link.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -365,6 +374,12 @@ pub trait Network: Send + Sync {
         Err(Error::Unsupported(format!(
             "the link from {from} to {to} can be blocked, but not delayed or made lossy: that needs the netns \
              environment"
+        )))
+    }
+    /// Sets the capacity of a link, which [`Network::heal`] does not change.
+    fn set_capacity(&self, from: &NodeId, to: &NodeId, _capacity: LinkCapacity) -> Result<()> {
+        Err(Error::Unsupported(format!(
+            "cannot limit the link from {from} to {to}: that needs the netns environment"
         )))
     }
     /// Makes a link hold its packets, or deliver the held ones in order.

@@ -94,6 +94,7 @@ pub async fn run(
         baselines: Vec::new(),
         restores_backups: prepared.system.backups().is_some(),
         restoring: None,
+        awaits_catch_ups: prepared.spec.schedule.is_empty() || prepared.plan.paces_itself(),
         sees_writes: prepared.write_probes().is_some(),
         reconfiguring_faults: reconfiguring_faults.map(|fault| fault.number).collect(),
     };
@@ -191,6 +192,8 @@ struct StepForwarder {
     sees_writes: bool,
     /// The last fault that has begun to restore the cluster.
     restoring: Option<u32>,
+    /// Whether a fault waits for a catch-up. The times in a user's schedule may be meant to hit one.
+    awaits_catch_ups: bool,
 }
 
 impl StepForwarder {
@@ -236,6 +239,14 @@ impl nemesis::Observer for StepForwarder {
 
     fn postpones(&mut self) -> Option<String> {
         self.listeners.recovery.postponement()
+    }
+
+    fn catching_up(&mut self) -> Option<String> {
+        if self.awaits_catch_ups {
+            self.listeners.recovery.catching_up()
+        } else {
+            None
+        }
     }
 
     fn has_verified(&mut self) -> bool {

@@ -144,6 +144,9 @@ fn a_cluster_whose_servers_are_all_ready_but_take_no_write_has_not_recovered() {
 fn a_follower_that_only_receives_snapshots_is_invalid() {
     if let Some(run) = run("snapshot-loop", &[KILL], INVALID) {
         run.assert_first_line_has(&["recovery: n2 has installed", "never follows the log"]);
+        // The load has gone on beyond its 10 s, and the catch-up has no time.
+        assert!(run.results["marks"]["load_end"].as_f64() > Some(13e9));
+        assert_eq!(run.results["faults"][0]["rto"]["rejoin_ms"], Value::Null);
     }
 }
 

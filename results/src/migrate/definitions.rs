@@ -29,7 +29,7 @@ pub enum Definitions {
     Original,
     /// Those of 0.3.0, in which latency counts from when a request was due, and outages count from writes.
     FromDueTime,
-    /// A request that timed out counts in the latency.
+    /// A request that timed out counts in the latency, and a catch-up lasts until the server stays in step.
     WithTimeouts,
 }
 
@@ -58,7 +58,12 @@ impl Definitions {
 
     /// Returns the version that introduced the definition which a metric has in this one. Two values can be compared if it is equal.
     pub(crate) fn version_of(self, metric: &Metric) -> Self {
-        if self >= Self::WithTimeouts && metric.name.starts_with("latency.") {
+        let prefixes = ["latency.", "rto.rejoin_"];
+        if self >= Self::WithTimeouts
+            && prefixes
+                .iter()
+                .any(|prefix| metric.name.starts_with(prefix))
+        {
             Self::WithTimeouts
         } else if self >= Self::FromDueTime && CORRECTED.contains(&metric.name) {
             Self::FromDueTime

@@ -141,6 +141,9 @@ pub struct Run {
     /// The prefill, background writes and traffic that the spec asked for and the store did not get, one sentence each.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub undelivered_load: Vec<String>,
+    /// The background writes that were acknowledged per second, while no fault was in force and all servers had recovered.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub background_per_s: Option<f64>,
     /// Size of the largest node directory at the end of the run, including data and logs.
     pub data_bytes: Option<u64>,
     /// Deviations from the plan, one sentence each.

@@ -21,7 +21,7 @@ fn the_cursor_of_the_page_shows_the_first_fault_when_the_page_opens() {
     assert!(text.ends_with("fault 1 kill n1"), "{text}");
     assert_eq!(
         dom.matches("class=\"s-ink cursor\"").count(),
-        5,
+        6,
         "one in each plot"
     );
 }

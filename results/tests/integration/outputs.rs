@@ -230,6 +230,7 @@ fn every_plot_is_a_standalone_svg_with_both_color_schemes() {
             "chains.svg",
             "faults.svg",
             "latency.svg",
+            "positions.svg",
             "recovery-01.svg",
             "recovery-02.svg",
             "recovery-03.svg",

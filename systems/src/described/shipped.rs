@@ -24,9 +24,10 @@ macro_rules! shipped {
 }
 
 /// The built-in descriptions, in display order.
-const ALL: [Shipped; 20] = [
+const ALL: [Shipped; 21] = [
     shipped!("etcd"),
     shipped!("rqlite"),
+    shipped!("consul"),
     shipped!("redis-sentinel"),
     shipped!("redis-cluster", "redis-cluster.py", "lines.py"),
     shipped!("redis-rdb"),
@@ -132,7 +133,7 @@ mod tests {
                 // Debian has no package of these.
                 !description.about.is_empty()
                     && (description.package.is_some()
-                        || ["rqlite", "mongodb", "litestream"].contains(&shipped.name)),
+                        || ["rqlite", "consul", "mongodb", "litestream"].contains(&shipped.name)),
                 "{}",
                 shipped.name
             );

@@ -2,7 +2,7 @@
 
 use super::request_hold::RequestHold;
 use crate::process::lock;
-use crate::{HeldRequests, LinkCounters, LinkQuality};
+use crate::{HeldRequests, LinkCapacity, LinkCounters, LinkQuality};
 use rand::RngExt;
 use rand_pcg::Pcg64;
 use std::sync::Mutex;
@@ -24,6 +24,9 @@ pub(super) struct Link {
     duplicate: Probability,
     delay_ns: AtomicU64,
     jitter_ns: AtomicU64,
+    /// The [`LinkCapacity`]. A rate of 0 is unlimited.
+    bytes_per_s: AtomicU64,
+    base_delay_ns: AtomicU64,
     passed: AtomicU64,
     bytes: AtomicU64,
     dropped_while_cut: AtomicU64,
@@ -109,6 +112,20 @@ impl Link {
         self.jitter_ns.store(nanoseconds(quality.jitter), Relaxed);
     }
 
+    pub fn set_capacity(&self, capacity: LinkCapacity) {
+        self.bytes_per_s
+            .store(capacity.bytes_per_s.unwrap_or(0), Relaxed);
+        self.base_delay_ns
+            .store(nanoseconds(capacity.delay), Relaxed);
+    }
+
+    /// Returns how long it takes to send this many bytes, or `None` if the rate is unlimited.
+    pub fn transmission_time(&self, bytes: usize) -> Option<Duration> {
+        let nanoseconds =
+            (bytes as u64 * 1_000_000_000).checked_div(self.bytes_per_s.load(Relaxed));
+        nanoseconds.map(Duration::from_nanos)
+    }
+
     pub fn counters(&self) -> LinkCounters {
         LinkCounters {
             passed: self.passed.load(Relaxed),
@@ -127,7 +144,10 @@ impl Link {
             self.lost.fetch_add(1, Relaxed);
             return PacketAction::Drop;
         }
-        let mut delay_ns = self.delay_ns.load(Relaxed);
+        let mut delay_ns = self
+            .base_delay_ns
+            .load(Relaxed)
+            .saturating_add(self.delay_ns.load(Relaxed));
         let jitter_ns = self.jitter_ns.load(Relaxed);
         if jitter_ns > 0 {
             delay_ns = delay_ns.saturating_add(rng.random_range(0..jitter_ns));

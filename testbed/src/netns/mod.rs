@@ -341,6 +341,16 @@ impl Network for Fabric {
         Ok(())
     }
 
+    fn set_capacity(
+        &self,
+        from: &NodeId,
+        to: &NodeId,
+        capacity: crate::LinkCapacity,
+    ) -> Result<()> {
+        self.link(from, to)?.set_capacity(capacity);
+        Ok(())
+    }
+
     async fn hold(&self, from: &NodeId, to: &NodeId, holds: bool) -> Result<()> {
         self.link(from, to)?.hold(holds);
         Ok(())

@@ -31,6 +31,8 @@ const BATCH: usize = 64;
 const SOCKET_BUFFER_BYTES: usize = 16 << 20;
 /// Maximum total size of delayed packets, held packets and held requests. Further packets are dropped, as in any queue.
 const MAX_QUEUED_BYTES: usize = 64 << 20;
+/// A sender with a limited rate drops packets that would have to wait longer than this, which makes TCP slow down.
+const MAX_BACKLOG: Duration = Duration::from_millis(100);
 /// Interval at which links with held packets or requests are checked for their release and their timers.
 const HELD_POLL_INTERVAL: Duration = Duration::from_millis(2);
 
@@ -99,6 +101,8 @@ struct Forwarding<'a> {
     /// anyway.
     rng: Pcg64,
     delayed: Delayed,
+    /// The queue of each port, for its links with a limited rate.
+    senders: Vec<Sender>,
     /// Held frames in arrival order, by source and destination port.
     held: BTreeMap<(usize, usize), Vec<Vec<u8>>>,
     /// The links whose request hold has seized a connection and has timers to run, by source and destination port.
@@ -114,6 +118,27 @@ struct Delayed {
     order: u64,
 }
 
+/// Sends the packets of one port one after another.
+#[derive(Clone, Default)]
+struct Sender {
+    busy_until: Option<Instant>,
+}
+
+impl Sender {
+    /// Queues a packet that takes `transmission` to send. Returns the time until it has been sent, or `None` if the queue is full.
+    fn enqueue(&mut self, now: Instant, transmission: Duration) -> Option<Duration> {
+        let backlog = self
+            .busy_until
+            .unwrap_or(now)
+            .saturating_duration_since(now);
+        if backlog > MAX_BACKLOG {
+            return None;
+        }
+        self.busy_until = Some(now + backlog + transmission);
+        Some(backlog + transmission)
+    }
+}
+
 struct DelayedPacket {
     from: usize,
     to: usize,
@@ -127,6 +152,7 @@ fn run(ports: &[Port], links: &Pairs<Link>, stopped: &PipeReader) {
         links,
         rng: Pcg64::seed_from_u64(std::process::id().into()),
         delayed: Delayed::default(),
+        senders: vec![Sender::default(); ports.len()],
         held: BTreeMap::new(),
         seizing: BTreeSet::new(),
     };
@@ -219,7 +245,13 @@ impl<'a> Forwarding<'a> {
             PacketAction::Drop => {}
             // New packets must not overtake those that are still to be released.
             _ if link.holds() || link.held() > 0 => self.hold(from, to, frame),
-            PacketAction::Pass { delay, copies } => {
+            PacketAction::Pass { mut delay, copies } => {
+                if let Some(transmission) = link.transmission_time(frame.len()) {
+                    match self.senders[from].enqueue(Instant::now(), transmission) {
+                        Some(until_sent) => delay += until_sent,
+                        None => return link.count_overrun(),
+                    }
+                }
                 for _ in 0..copies {
                     if delay.is_zero() {
                         self.send(from, to, frame);
@@ -435,6 +467,19 @@ mod tests {
             .collect();
         assert_eq!(order, [b"soon", b"late"]);
         assert_eq!(delayed.bytes, 0);
+    }
+
+    #[test]
+    fn a_limited_sender_queues_packets_until_its_backlog_is_full() {
+        let (mut sender, start) = (Sender::default(), Instant::now());
+        let sent_after_ms = [0, 0, 0, 0, 30, 500].map(|ms| {
+            let now = start + Duration::from_millis(ms);
+            Some(sender.enqueue(now, Duration::from_millis(40))?.as_millis())
+        });
+        assert_eq!(
+            sent_after_ms,
+            [Some(40), Some(80), Some(120), None, Some(130), Some(40)]
+        );
     }
 
     #[test]

@@ -1,22 +1,26 @@
-//! Measures how long a follower takes to catch up after it was down (`--after lag`).
+//! Measures how long a follower takes to catch up after it was down (`--after lag`), while the writes go on at the user's rate.
 //!
 //! This is for a fixed `--downtime`, the user's data, or a slower disk. Otherwise a run lags the follower until the log is compacted.
 
-use super::{KILL_TIMEOUT, POLL_INTERVAL, Restarts, applied, nominal_time, overwrites, status};
+use super::{KILL_TIMEOUT, POLL_INTERVAL, Restarts, nominal_time, overwrites, status};
 use crate::exit::{Failure, Result};
 use crate::experiment::crash::page_cache::PageCache;
 use crate::progress::Progress;
 use crate::run::load::maintenance::Maintenance;
+use crate::run::load::prefill::Writes;
 use crate::run::observe::catch_up::Marker;
 use crate::run::observe::requests::Requests;
 use crate::run::prepare::ValidatedTest;
 use crate::run::servers;
+use crate::spec::link::Link;
 use results::Measurement;
 use results::experiment::Design;
+use results::measure::InStep;
 use std::time::Duration;
 use systems::System;
 use testbed::NodeId;
 use tokio::time::{Instant, sleep, timeout};
+use workloads::seed::derive;
 
 /// Counters in a status may be this old.
 const COUNTER_DELAY: Duration = Duration::from_secs(1);
@@ -79,20 +83,44 @@ impl Restarts {
         for log in servers::require(system)?.processes().logs(follower.id()) {
             logs.push((follower.bytes(&log).await.unwrap_or(0), log));
         }
+        if let Some(link) = &checked.spec.link {
+            link.apply(environment.as_ref())?;
+        }
+        let rate = absence.design.writes_per_s;
+        let count = (absence.limit.as_secs_f64() * rate).ceil() as u64;
+        let writes = Writes {
+            rate: Some(rate),
+            ..overwrites(checked, count, derive(absence.seed, "catch-up"))
+        };
         let start = Instant::now();
         servers::require(system)?.start(follower.id()).await?;
         let catching_up = async {
             if let Some(index) = index {
-                applied(system, follower.id(), index).await;
-            } else if let Some(marker) = &marker {
+                return until_in_step(system, &leader, follower.id(), index, start).await;
+            }
+            if let Some(marker) = &marker {
                 marker.await_on(follower.id()).await;
             }
+            start.elapsed()
         };
-        let caught_up = timeout(absence.limit, catching_up).await;
-        let seconds = start.elapsed().as_secs_f64();
-        let waited = caught_up.map_or(Measurement::AtLeast(seconds), |()| {
-            Measurement::Measured(seconds)
-        });
+        let measuring = async {
+            let caught_up = timeout(absence.limit, catching_up).await;
+            writes.ends_at.get_or_init(Instant::now);
+            caught_up
+        };
+        let (caught_up, sent) = tokio::join!(measuring, self.send(system, &writes, absence.limit));
+        // The next trial may have to load a state.
+        if checked.spec.link.is_some() {
+            Link::default().apply(environment.as_ref())?;
+        }
+        sent?;
+        let waited = match caught_up {
+            Ok(time) => Measurement::Measured(time.as_secs_f64()),
+            // It may have been in step for just too short a time.
+            Err(_) => {
+                Measurement::AtLeast(absence.limit.saturating_sub(InStep::HOLD).as_secs_f64())
+            }
+        };
 
         sleep(COUNTER_DELAY).await;
         let installed = status(system, follower.id())
@@ -133,5 +161,36 @@ impl Restarts {
         let written = timeout(absence.limit, marker.write(std::slice::from_ref(leader))).await;
         written.map_err(|_| Failure::harness(format!("{leader} accepts no writes")))?;
         Ok(marker)
+    }
+}
+
+/// Returns the time from `start` until a follower that has just been started stays in step with the leader. The caller must set a timeout.
+async fn until_in_step(
+    system: &dyn System,
+    leader: &NodeId,
+    follower: &NodeId,
+    goal: u64,
+    start: Instant,
+) -> Duration {
+    let mut in_step = InStep::new(goal);
+    let mut first_count = None;
+    loop {
+        let own = status(system, follower).await;
+        let now = start.elapsed().as_nanos() as u64;
+        if let Some(own) = own {
+            let count = own.snapshots_installed.unwrap_or(0);
+            let installs = count.saturating_sub(*first_count.get_or_insert(count));
+            in_step.observe(now, own.applied.unwrap_or(0), installs);
+        }
+        if let Some(end) = in_step.end(now) {
+            return Duration::from_nanos(end);
+        }
+        if let Some(applied) = status(system, leader)
+            .await
+            .and_then(|status| status.applied)
+        {
+            in_step.observe_other(start.elapsed().as_nanos() as u64, leader.as_str(), applied);
+        }
+        sleep(POLL_INTERVAL).await;
     }
 }

@@ -27,18 +27,68 @@ const MAX_BACKLOG: Duration = Duration::from_millis(100);
 /// Minimum number of keys if the spec does not set one.
 const MIN_KEYS: u64 = 1_000;
 
-/// Why the store has no background write, until one has succeeded.
-pub(crate) type Shortfall = Arc<Mutex<Option<String>>>;
+/// Interval at which the achieved rate is sampled.
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
+/// A rate is reported only if it was measured for this long.
+const MIN_MEASURED_TIME: Duration = Duration::from_secs(2);
+/// Below this share of the requested rate, the store was not tested under the requested load.
+const MIN_RATE_SHARE: f64 = 0.5;
+
+/// What the writers have achieved.
+#[derive(Default)]
+pub(crate) struct Tally {
+    /// Why no writer was started.
+    skipped: Option<String>,
+    acknowledged: u64,
+    /// The time in which no fault was in force, all servers had recovered and the load was not paused.
+    undisturbed_time: Duration,
+    undisturbed_writes: u64,
+}
+
+impl Tally {
+    /// Returns the acknowledged writes per second while nothing disturbed them, if that was long enough.
+    pub fn rate(&self) -> Option<f64> {
+        (self.undisturbed_time >= MIN_MEASURED_TIME)
+            .then(|| self.undisturbed_writes as f64 / self.undisturbed_time.as_secs_f64())
+    }
+
+    /// Returns a sentence if the store got no background write.
+    pub fn absence(&self) -> Option<String> {
+        match &self.skipped {
+            Some(why) => Some(format!("Background writes: skipped, because {why}.")),
+            None if self.acknowledged == 0 => Some("No background write succeeded.".into()),
+            None => None,
+        }
+    }
+
+    /// Returns a sentence if the store got far fewer writes than were requested.
+    pub fn shortfall(&self, requested: &Background) -> Option<String> {
+        let rate = self.rate()?;
+        // Each writer may have been just before its next write when the measurement ended.
+        let writes = (self.undisturbed_writes + requested.clients as u64) as f64;
+        let due = requested.rate as f64 * self.undisturbed_time.as_secs_f64();
+        (writes < MIN_RATE_SHARE * due).then(|| {
+            format!(
+                "Background writes: only {rate:.0} of {} a second were acknowledged between the faults. Raise \
+                 `background.clients`, or lower `background.rate`.",
+                requested.rate
+            )
+        })
+    }
+}
 
 /// Starts the writers that the spec requests. They stop when the returned set is dropped.
-pub(crate) fn start(prepared: &PreparedRun, recovering: &Recovering) -> (JoinSet<()>, Shortfall) {
-    let (mut tasks, shortfall) = (JoinSet::new(), Shortfall::default());
+pub(crate) fn start(
+    prepared: &PreparedRun,
+    recovering: &Recovering,
+) -> (JoinSet<()>, Arc<Mutex<Tally>>) {
+    let (mut tasks, tally) = (JoinSet::new(), Arc::<Mutex<Tally>>::default());
     if let Some(background) = &prepared.spec.background {
         if let Some(why) = why_no_texts(&prepared.spec, prepared.system.as_ref()) {
-            *shortfall.lock() = Some(format!("Background writes: skipped, because {why}."));
-            return (tasks, shortfall);
+            tally.lock().skipped = Some(why.to_string());
+            return (tasks, tally);
         }
-        *shortfall.lock() = Some("No background write succeeded.".into());
+        tasks.spawn(measure_rate(Gate::new(prepared, recovering), tally.clone()).boxed());
         for number in 0..background.clients {
             let writer = Writer {
                 system: prepared.system.clone(),
@@ -51,12 +101,27 @@ pub(crate) fn start(prepared: &PreparedRun, recovering: &Recovering) -> (JoinSet
                 bytes: background.value.0 as usize,
                 is_bulk: prepared.spec.bulk_writes,
                 seed: workloads::seed::derive(prepared.seed, &format!("background {number}")),
-                shortfall: shortfall.clone(),
+                tally: tally.clone(),
             };
             tasks.spawn(writer.run().boxed());
         }
     }
-    (tasks, shortfall)
+    (tasks, tally)
+}
+
+/// Adds up the intervals in which nothing disturbs the writers, and their writes.
+async fn measure_rate(gate: Gate, tally: Arc<Mutex<Tally>>) {
+    let is_undisturbed = || gate.recovering.control().has_verified() && gate.enter().is_some();
+    loop {
+        let before = tally.lock().acknowledged;
+        let (start, was_undisturbed) = (Instant::now(), is_undisturbed());
+        tokio::time::sleep(SAMPLE_INTERVAL).await;
+        if was_undisturbed && is_undisturbed() {
+            let mut tally = tally.lock();
+            tally.undisturbed_time += start.elapsed();
+            tally.undisturbed_writes += tally.acknowledged - before;
+        }
+    }
 }
 
 pub(crate) fn keys(background: &Background, prefill: Size) -> u64 {
@@ -113,7 +178,7 @@ struct Writer {
     bytes: usize,
     is_bulk: bool,
     seed: u64,
-    shortfall: Shortfall,
+    tally: Arc<Mutex<Tally>>,
 }
 
 impl Writer {
@@ -143,7 +208,7 @@ impl Writer {
                 if !matches!(client.invoke(&op, self.deadline).await, Outcome::Ok(_)) {
                     break;
                 }
-                self.shortfall.lock().take();
+                self.tally.lock().acknowledged += 1;
             }
             self.next_node().await;
         }
@@ -172,6 +237,26 @@ mod tests {
         assert_eq!(count(0, 4 << 20), 4_096);
         assert_eq!(count(0, 0), MIN_KEYS);
         assert_eq!(count(7, 4 << 20), 7);
+    }
+
+    #[test]
+    fn only_a_large_shortfall_over_enough_time_is_reported() {
+        let is_short = |rate, writes, seconds| {
+            let tally = Tally {
+                undisturbed_time: Duration::from_secs(seconds),
+                undisturbed_writes: writes,
+                ..Tally::default()
+            };
+            tally
+                .shortfall(&Background {
+                    rate,
+                    clients: 2,
+                    ..Background::default()
+                })
+                .is_some()
+        };
+        assert!(is_short(1_000, 600, 10) && is_short(1_000, 4_900, 10));
+        assert!(!is_short(1_000, 5_000, 10) && !is_short(1_000, 60, 1) && !is_short(1, 0, 3));
     }
 
     #[test]

@@ -87,6 +87,9 @@ pub async fn run(
                 prefill_shortfall = Some(format!("Prefill: {shortfall}."));
             }
         }
+        if let (Some(link), Some(environment)) = (&prepared.spec.link, &prepared.environment) {
+            link.apply(environment.as_ref())?;
+        }
         crate::run::load::warm_up::run(prepared).await;
         overload = crate::run::load::capacity::advice(prepared)
             .await
@@ -148,6 +151,21 @@ fn record_undelivered(
             stored.run.undelivered_load.push(sentence.clone());
         }
         stored.run.not_exercised.push(sentence);
+    }
+}
+
+/// Records the achieved rate of the background writes, and what is missing.
+fn record_background(prepared: &PreparedRun, stored: &mut SavedSpec, tally: &background::Tally) {
+    let Some(requested) = &prepared.spec.background else {
+        return;
+    };
+    stored.run.background_per_s = tally.rate();
+    match (tally.absence(), tally.shortfall(requested)) {
+        // An experiment chooses the rate of its runs itself, from an estimate of what the machine can do.
+        (None, Some(shortfall)) if prepared.plan.paces_itself() => {
+            stored.run.not_exercised.push(shortfall)
+        }
+        (absence, shortfall) => record_undelivered(prepared, stored, absence.or(shortfall)),
     }
 }
 
@@ -317,7 +335,7 @@ impl<'a> RunState<'a> {
         self.stored.marks.load_start = clock.now();
         let mut load_stopped = stop_load.subscribe();
         let recovering = Recovering::new(self.control.clone());
-        let (mut background, background_shortfall) =
+        let (mut background, background_tally) =
             crate::run::load::background::start(self.prepared, &recovering);
         let traffic = crate::run::load::traffic::start(self.prepared, &recovering, &mut background);
         let operations = generator(self.prepared, &active, &self.watchers.recent, &recovering);
@@ -347,8 +365,15 @@ impl<'a> RunState<'a> {
             } else {
                 spec.time.nanos()
             };
+            let load_is_over = async {
+                tokio::time::sleep_until(clock.instant(min_end)).await;
+                // Any follower catches up once the writes have stopped.
+                while self.control.catching_up().is_some() {
+                    tokio::time::sleep(PROGRESS_INTERVAL).await;
+                }
+            };
             tokio::select! {
-                () = tokio::time::sleep_until(clock.instant(min_end)) => {}
+                () = load_is_over => {}
                 _ = stopped.wait_for(|stop| *stop) => {}
             }
             stop_load.send_replace(true);
@@ -371,9 +396,8 @@ impl<'a> RunState<'a> {
         background_tasks.abort_all();
         save_bucket_usage(self.directory)?;
         let failed_traffic = crate::run::load::traffic::save(&traffic, self.directory)?;
-        let background_shortfall = background_shortfall.lock().take();
-        let undelivered = background_shortfall.into_iter().chain(failed_traffic);
-        record_undelivered(self.prepared, self.stored, undelivered);
+        record_background(self.prepared, self.stored, &background_tally.lock());
+        record_undelivered(self.prepared, self.stored, failed_traffic);
         self.stored.marks.load_end = clock.now();
         self.stored.marks.all_healed = clock.now();
         self.stored.save(self.directory).await?;

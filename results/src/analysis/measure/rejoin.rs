@@ -2,7 +2,10 @@
 //! same interval, so that is their resolution.
 
 use super::faults::FaultLifecycle;
+use super::growth::increase;
+use super::in_step::InStep;
 use super::ms;
+use super::returns::installed_count;
 use super::rto::{Evidence, Recovery};
 use crate::records::recorded::Recorded;
 use checker::history::observed::Sample;
@@ -12,14 +15,16 @@ use std::collections::BTreeMap;
 /// An older sample than this is of a server that is down, in nanoseconds.
 const MAX_SAMPLE_AGE: u64 = 2_000_000_000;
 
+/// A server that needs this many snapshots in one catch-up is in a loop.
+pub(crate) const MIN_LOOP_INSTALLS: u64 = 3;
+
 /// The reason given if servers neither report an index nor have local reads. Stored results are matched against this
 /// text.
 pub(super) const NO_PROGRESS_REPORTED: &str = "no server says how far it has come";
 
 /// Returns the time from the start of the heal until the slowest target had rejoined, or the reason why it is unknown.
 ///
-/// A node has rejoined when it has applied everything that was committed by the time of its first response after the heal
-/// started. If it reports no index, it has rejoined when its own copy has a marker that was written at the heal.
+/// A node has rejoined when it stays [`InStep`]. If it reports no index, it has rejoined when its own copy has a marker that was written at the heal.
 pub(super) fn rejoin(evidence: &Evidence<'_>, fault: &FaultLifecycle) -> Result<u64, String> {
     let (recorded, heal) = (evidence.recorded, fault.heal.ok_or("not healed")?);
     let has_indexes = recorded
@@ -32,7 +37,7 @@ pub(super) fn rejoin(evidence: &Evidence<'_>, fault: &FaultLifecycle) -> Result<
         let rejoined_at = if has_indexes {
             // Log indexes from before a total loss do not apply to the restored cluster.
             let since = if fault.traits.rolls_back { heal } else { 0 };
-            applied_at(recorded, node, since, heal..until)?
+            in_step_at(recorded, node, since, heal..until, fault.window_end)?
         } else {
             let mut probes = evidence.recorded.catch_ups.iter();
             let probe = probes.find(|probe| probe.fault == fault.id && probe.node == *node);
@@ -46,19 +51,18 @@ pub(super) fn rejoin(evidence: &Evidence<'_>, fault: &FaultLifecycle) -> Result<
     Ok(slowest.ok_or("no node was hit")?)
 }
 
-/// Returns the time within `window` at which a node had applied all entries reported as committed between `since` and
-/// its return.
-fn applied_at(
+/// Returns the time within `window` from which a node was in step, and had applied all entries reported as committed between `since`
+/// and its return. If it falls behind after `next_fault`, that fault is to blame.
+fn in_step_at(
     recorded: &Recorded,
     node: &str,
     since: u64,
     window: std::ops::Range<u64>,
+    next_fault: u64,
 ) -> Result<u64, String> {
-    let mut reported = recorded
+    let first = recorded
         .status_of(node)
-        .filter(|sample| window.contains(&sample.time))
-        .peekable();
-    let first = reported.peek();
+        .find(|sample| window.contains(&sample.time));
     let first_response_at = first
         .ok_or_else(|| format!("{node} did not respond after the heal"))?
         .time;
@@ -71,14 +75,39 @@ fn applied_at(
     let goal = (earlier.filter_map(|sample| sample.commit).max())
         .or_else(|| newest.filter_map(|sample| sample.applied).max())
         .ok_or(NO_PROGRESS_REPORTED)?;
-    reported
-        .find(|sample| sample.applied >= Some(goal))
-        .map(|sample| sample.time)
-        .ok_or_else(|| {
-            format!(
-                "{node} had not applied index {goal} before its next fault or the end of the run"
-            )
-        })
+    let load_end = recorded.marks.load_end;
+    let later = recorded.samples.iter();
+    let later =
+        later.filter(|sample| sample.up && (first_response_at..window.end).contains(&sample.time));
+    let (mut in_step, mut installs, mut previous) = (InStep::new(goal), 0, first);
+    for sample in later.sorted_by_key(|sample| sample.time) {
+        let Some(applied) = sample.applied else {
+            continue;
+        };
+        if sample.node != node {
+            in_step.observe_other(sample.time, &sample.node, applied);
+            continue;
+        }
+        // Nothing that happens after the next fault or the end of the load can show whether it would have stayed in step.
+        if sample.time >= next_fault.min(load_end) && in_step.since().is_some() {
+            break;
+        }
+        installs += increase(previous.replace(sample), sample, installed_count);
+        in_step.observe(sample.time, applied, installs);
+        if let Some(end) = in_step.end(sample.time) {
+            return Ok(end);
+        }
+    }
+    match in_step.since() {
+        // A loop is in step for a moment after a short install, and for good once the writes have stopped.
+        _ if installs >= MIN_LOOP_INSTALLS => Err(format!(
+            "{node} installed {installs} snapshots, and was not seen to stay in step under load"
+        )),
+        Some(since) => Ok(since),
+        None => Err(format!(
+            "{node} was not in step with the others before its next fault or the end of the run"
+        )),
+    }
 }
 
 /// Returns the time of the next fault on this node, if any.

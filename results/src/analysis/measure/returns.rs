@@ -6,6 +6,7 @@ use super::growth::{growth, increase};
 use super::rejoin::next_on;
 use crate::records::recorded::Recorded;
 use checker::history::observed::Sample;
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 
 /// The means by which a server caught up.
@@ -200,6 +201,18 @@ impl<'a> Window<'a> {
     }
 }
 
+/// Returns the samples of a node that are the first to count a snapshot, in the whole run.
+pub(crate) fn installs<'a>(
+    recorded: &'a Recorded,
+    node: &'a str,
+) -> impl Iterator<Item = &'a Sample> {
+    let count = |sample: &Sample| sample.snapshots_installed.unwrap_or_default();
+    let pairs = recorded.status_of(node).tuple_windows();
+    pairs.filter_map(move |(before, sample)| {
+        (increase(Some(before), sample, count) > 0).then_some(sample)
+    })
+}
+
 /// Returns whether a node reports the snapshots that it received. If it does not, it is unknown how it caught up.
 fn reports_snapshots(recorded: &Recorded, node: &str) -> bool {
     let mut node_samples = recorded.samples.iter().filter(|sample| sample.node == node);
@@ -207,7 +220,7 @@ fn reports_snapshots(recorded: &Recorded, node: &str) -> bool {
 }
 
 /// Returns the number of installed snapshots, or 0 if the server does not report it.
-fn installed_count(sample: &Sample) -> u64 {
+pub(super) fn installed_count(sample: &Sample) -> u64 {
     sample
         .snapshots_installed_total
         .max(sample.snapshots_installed)

@@ -8,6 +8,7 @@ mod growth;
 mod milestones;
 mod operations;
 mod overlay;
+mod positions;
 mod progression;
 mod recovery;
 mod series;
@@ -53,13 +54,15 @@ impl Plots {
 pub fn draw(recorded: &Recorded, results: &Results) -> Plots {
     let time = Timeline::new(recorded);
     let series = Series::new(recorded, &time);
+    let mut timeline = vec![
+        strips::draw(recorded, &time),
+        operations::latency(&series, &time),
+        operations::throughput(&series, &time),
+        availability::draw(recorded, &time),
+    ];
+    timeline.extend(positions::draw(recorded, &time));
     Plots {
-        timeline: vec![
-            strips::draw(recorded, &time),
-            operations::latency(&series, &time),
-            operations::throughput(&series, &time),
-            availability::draw(recorded, &time),
-        ],
+        timeline,
         series,
         recoveries: recovery::overview(results),
         chains: chains::draw(recorded, results, &time),

@@ -101,6 +101,9 @@ fn facts(results: &Results) -> Facts {
     let rate = rate.map_or(String::new(), |ok| {
         format!(", {}", crate::amounts::rate(ok))
     });
+    let background = run.background_per_s.map_or(String::new(), |writes| {
+        format!("; background writes {}", crate::amounts::rate(writes))
+    });
     let effective = results.faults.iter().filter(|fault| fault.effective);
     let description = format!(
         "{} on {} ({}), workload {}, seed {}",
@@ -111,7 +114,7 @@ fn facts(results: &Results) -> Facts {
         results.seed
     );
     let operations = format!(
-        "{} ok, {} fail, {} unknown in {:.1} s{rate}",
+        "{} ok, {} fail, {} unknown in {:.1} s{rate}{background}",
         count(ops.ok),
         count(ops.fail),
         count(ops.info),

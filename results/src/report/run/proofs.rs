@@ -299,7 +299,7 @@ fn proof(fault: &FaultSummary) -> Vec<Block> {
         fault
             .returns
             .iter()
-            .map(|catch_up| Text::from(catch_up.sentence()).into()),
+            .map(|catch_up| Text::from(catch_up.sentence(fault)).into()),
     );
     if let Some(rto) = &fault.rto {
         if !rto.recovery.is_empty() {

@@ -224,8 +224,8 @@ fn definitions(results: &Results) -> Block {
         (
             "caught up",
             format!(
-                "the time from the start of the heal until every target had applied all entries that were known to be \
-                committed when it returned. A server that reports no index must hold a write that was made at the heal. The resolution is {samples}."
+                "the time from the start of the heal until every target stayed in step with the others: at most a second \
+                behind them, and without a further snapshot. A server that reports no index must hold a write that was made at the heal. The resolution is {samples}."
             ),
         ),
         (

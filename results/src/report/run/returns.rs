@@ -1,12 +1,22 @@
 //! Describes how servers caught up after faults.
 
 use crate::amounts::{count, ratio, size};
-use crate::analysis::measure::{CatchUp, CatchUpMethod, Results};
+use crate::analysis::measure::{CatchUp, CatchUpMethod, FaultSummary, MIN_LOOP_INSTALLS, Results};
 
 /// Summarizes how many servers caught up by each means, and how many bytes that took.
 pub(super) fn catch_up_summary(results: &Results) -> Option<String> {
-    let catch_ups = || results.faults.iter().flat_map(|fault| &fault.returns);
-    let parts: Vec<String> = [
+    let all = || {
+        results
+            .faults
+            .iter()
+            .flat_map(|fault| fault.returns.iter().map(move |catch_up| (fault, catch_up)))
+    };
+    let catch_ups = || {
+        all()
+            .filter(|(fault, catch_up)| !is_loop(fault, catch_up))
+            .map(|(_, catch_up)| catch_up)
+    };
+    let mut parts: Vec<String> = [
         CatchUpMethod::Delta,
         CatchUpMethod::Full,
         CatchUpMethod::Log,
@@ -38,12 +48,28 @@ pub(super) fn catch_up_summary(results: &Results) -> Option<String> {
         (n > 0).then(|| format!("{n} {name}{cost}"))
     })
     .collect();
+    let loops = all().filter(|(fault, catch_up)| is_loop(fault, catch_up));
+    parts.extend(loops.map(|(_, catch_up)| {
+        format!(
+            "{} had not after {} snapshots",
+            catch_up.node, catch_up.images
+        )
+    }));
     (!parts.is_empty()).then(|| parts.join(", "))
+}
+
+/// Returns whether a server has installed one snapshot after another, and has not rejoined.
+fn is_loop(fault: &FaultSummary, catch_up: &CatchUp) -> bool {
+    let has_rejoined = fault
+        .rto
+        .as_ref()
+        .is_some_and(|rto| rto.rejoin_ms.is_some());
+    catch_up.images >= MIN_LOOP_INSTALLS && !has_rejoined
 }
 
 impl CatchUp {
     /// Describes the catch-up in one sentence, for the details of its fault.
-    pub(crate) fn sentence(&self) -> String {
+    pub(crate) fn sentence(&self, fault: &FaultSummary) -> String {
         let Self {
             node,
             images: snapshots,
@@ -64,6 +90,9 @@ impl CatchUp {
             ),
         };
         match (self.by, self.base) {
+            _ if is_loop(fault, self) => {
+                format!("{node} had not caught up after {snapshots}{bytes}.")
+            }
             (CatchUpMethod::Log, _) => format!("{node} caught up from the log alone."),
             (CatchUpMethod::Delta, Some(base)) => format!(
                 "{node} caught up with the changes since index {}: {snapshots}{bytes}.",

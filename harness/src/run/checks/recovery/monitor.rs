@@ -46,6 +46,8 @@ pub struct Settings {
     pub tick: Duration,
     /// How often the data are checked after one fault, as long as the checks are inconclusive.
     pub max_verifications: u32,
+    /// Whether the load and the faults wait for a catch-up. The steps of a scenario decide that themselves.
+    pub awaits_catch_ups: bool,
     /// Whether the first violation ends the load.
     pub fails_fast: bool,
     /// Whether the run is a round of a search, or repeats one. A long outage then ends the load, and a crash loop is proved sooner.
@@ -138,6 +140,7 @@ impl<'a> Monitor<'a> {
             let is_idle = self.idle.as_ref().is_some_and(|idle| idle.load.is_silent());
             if (period.is_none() || is_idle) && finishing.is_none() {
                 *self.control.postponement.lock() = None;
+                *self.control.catching_up.lock() = None;
                 self.compare_idle_replicas().await?;
                 served_at = self.ctx.clock.now();
                 sleep(self.settings.tick).await;
@@ -170,6 +173,9 @@ impl<'a> Monitor<'a> {
                 Some(_) => self.show_waiting(),
                 None => {
                     *self.control.postponement.lock() = self.postponement(now);
+                    let catching_up = self.catching_up(now).filter(|_| cluster.commits);
+                    *self.control.catching_up.lock() =
+                        catching_up.map(|server| format!("{} is catching up", server.node));
                     if let (true, Some(period)) = (all_recovered, period) {
                         self.verify(period).await?;
                     }
@@ -283,7 +289,22 @@ impl<'a> Monitor<'a> {
         Ok(())
     }
 
+    /// Returns a server whose catch-up is still undecided. It is waited for as long as a loop of snapshots may take to be proved.
+    fn catching_up(&self, now: u64) -> Option<&Server> {
+        if !self.settings.awaits_catch_ups || now >= self.free_since() + 2 * self.stall_timeout() {
+            return None;
+        }
+        let mut servers = self.servers.iter();
+        servers.find(|server| server.progress.is_catching_up() && !self.is_exempt(server))
+    }
+
     fn postponement(&self, now: u64) -> Option<String> {
+        // A schedule may mean to hit a catch-up, but its next fault must not hide a loop.
+        if let Some(server) = self.catching_up(now)
+            && server.progress.snapshots > 1
+        {
+            return Some(format!("{} keeps installing snapshots", server.node));
+        }
         let free_for = now.saturating_sub(self.free_since());
         let healing_failed = self.control.faults.lock().healing_failed;
         if free_for < 2 * self.stall_timeout() + TIME_WAIT {

@@ -12,6 +12,8 @@ const SUSPECT_AFTER: u64 = 2 * SECOND;
 const MAX_OBSERVATION_GAP: u64 = 10 * SECOND;
 /// This many snapshots without progress from the log are a loop.
 const SNAPSHOT_LOOP: u64 = 3;
+/// Twice as many prove a loop after this time, even in a store that may take much longer to start.
+const MAX_LOOP_TIMEOUT: u64 = 30 * SECOND;
 /// Number of advances after a snapshot that show that log replication has resumed. A single advance could be the
 /// snapshot itself, since counters are reported late.
 const ADVANCES_AFTER_SNAPSHOT: u32 = 2;
@@ -179,6 +181,11 @@ impl Progress {
         logs.any(|(position, goal)| position < goal)
     }
 
+    /// Returns whether it responds, and still has to show that it can follow the log.
+    pub fn is_catching_up(&self) -> bool {
+        !self.is_recovered && self.latest.responds && (self.is_behind() || self.snapshots > 0)
+    }
+
     /// Returns the time of its last sign of progress. Of several logs, the one that has been stuck longest counts.
     pub fn stuck_since(&self) -> u64 {
         if self.snapshots >= SNAPSHOT_LOOP {
@@ -208,6 +215,11 @@ impl Progress {
 
     /// Returns whether the server has made no progress for `timeout`, although nothing kept it from doing so.
     pub fn has_failed(&self, now: u64, timeout: u64) -> bool {
+        let timeout = if self.snapshots >= 2 * SNAPSHOT_LOOP {
+            timeout.min(MAX_LOOP_TIMEOUT)
+        } else {
+            timeout
+        };
         let others_commit = now >= self.idle_at + timeout;
         let is_proof = match self.symptom() {
             Symptom::SnapshotLoop => others_commit,
@@ -293,6 +305,29 @@ mod tests {
             _ => with_snapshots(1_000 + 10 * second, 1),
         };
         assert_eq!(outcome(true, once), Some(Ok(7)));
+    }
+
+    #[test]
+    fn only_a_long_loop_is_proved_before_the_timeout_of_a_store_that_starts_slowly() {
+        let failed_at = |install_s: u64| {
+            let mut progress = Progress::new(0);
+            (0..200).find(|second| {
+                let installs = second / install_s;
+                let measurement = Measurement {
+                    snapshots_installed: Some(installs),
+                    ..at(installs)
+                };
+                let cluster = Cluster {
+                    head: vec![1_000 + second],
+                    commits: true,
+                    is_down: false,
+                };
+                progress.observe(second * SECOND, measurement, &cluster);
+                assert!(progress.is_catching_up());
+                progress.has_failed(second * SECOND, 120 * SECOND)
+            })
+        };
+        assert_eq!([1, 10, 40].map(failed_at), [Some(31), Some(60), Some(160)]);
     }
 
     #[test]

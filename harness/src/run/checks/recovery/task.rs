@@ -41,6 +41,7 @@ pub struct Control {
     pub supervisor: Supervisor,
     pub(super) faults: Mutex<FaultState>,
     pub(super) postponement: Mutex<Option<String>>,
+    pub(super) catching_up: Mutex<Option<String>>,
     pub(super) is_confirming_divergence: AtomicBool,
     pub(super) verification: Mutex<Verification>,
     /// The violations that the nemesis has seen, until the monitor records them.
@@ -115,6 +116,11 @@ impl Control {
             return Some("replicas seem to differ".into());
         }
         self.postponement.lock().clone()
+    }
+
+    /// Returns which server is still catching up under load, until that is decided or has taken too long.
+    pub fn catching_up(&self) -> Option<String> {
+        self.catching_up.lock().clone()
     }
 
     /// Returns whether all servers have recovered from the last fault, and their data have been checked.
@@ -194,6 +200,7 @@ impl RecoveryMonitor {
             },
             checks_integrity_under_load: integrity::is_available(ctx.system.as_ref())
                 && !prepared.plan.paces_itself(),
+            awaits_catch_ups: prepared.explorer.is_none(),
             fails_fast: spec.fail_fast,
             is_exploring: prepared.explorer.is_some() && spec.fail_fast,
             max_verifications: prepared.explorer.as_ref().map_or(1, |_| MAX_VERIFICATIONS),
