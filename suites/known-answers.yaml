@@ -90,22 +90,31 @@ tests:
 
   # https://github.com/hashicorp/consul/issues/9609: an install takes 4 s, and the leader keeps less than 2 s of its log.
   - name: consul-snapshot-loop
-    <<: &slow-install
-      system: consul
-      workloads: [register]
-      link: {bandwidth: 2MB}
-      prefill: 8MiB
-      bulk_writes: true
-      background: {rate: 50, clients: 8}
-      rate: 20
-      min_ops: 50
-      time: 20s
-      probe_every: 500ms
-      schedule: [{kind: kill, target: follower, start_ms: 2000, duration_ms: 5000}]
+    system: consul
+    workloads: [register]
+    link: {bandwidth: 2MB}
+    prefill: 8MiB
+    bulk_writes: true
+    background: {rate: 50, clients: 8}
+    rate: 20
+    min_ops: 50
+    time: 20s
+    probe_every: 500ms
+    schedule: [{kind: kill, target: follower, start_ms: 2000, duration_ms: 5000}]
     settings: {snapshot.threshold: 50, trailing.logs: 30, raft.multiplier: 5}
     finds: recovery
   - name: consul-long-log
-    <<: *slow-install
+    system: consul
+    workloads: [register]
+    link: {bandwidth: 2MB}
+    prefill: 8MiB
+    bulk_writes: true
+    background: {rate: 50, clients: 8}
+    rate: 20
+    min_ops: 50
+    time: 20s
+    probe_every: 500ms
+    schedule: [{kind: kill, target: follower, start_ms: 2000, duration_ms: 5000}]
     settings: {snapshot.threshold: 50, trailing.logs: 10000, raft.multiplier: 5}
 
   # Without cas: https://github.com/nats-io/nats-server/issues/4320, both of two conditional writes may succeed.

@@ -21,7 +21,7 @@ jobs:
         run: |
           sudo apt-get update && sudo apt-get install -y musl-tools
           rustup update stable && rustup target add "$(uname -m)-unknown-linux-musl"
-          pipx install 'maturin>=1.9,<2'
+          pipx install 'maturin>=1.17,<2'
       - run: scripts/package --static --wheel
       - name: Try the archive, and the action that installs it
         run: |

@@ -94,7 +94,7 @@ fn history(bytes: &[u8]) -> History {
     let mut open: [Option<Op>; 3] = [const { None }; 3];
     let mut process_ids = [ProcessId(0), ProcessId(1), ProcessId(2)];
     let mut invoked = 0;
-    for pair in bytes.chunks_exact(2) {
+    for pair in bytes.as_chunks::<2>().0 {
         let worker = usize::from(pair[0] % 3);
         let value = |shift: u8| match (pair[1] >> shift) & 3 {
             0 => Value::Nil,

@@ -238,14 +238,14 @@ mod tests {
     fn earlier_versions_preserve_the_cluster_id() {
         let mut members = Membership::from_voters([1, 2].map(ServerId));
         members.addresses = [(ServerId(2), "b:2".into())].into();
-        let unnamed = postcard::to_stdvec(&members).unwrap();
+        let unnamed = postcard::to_vec(&members).unwrap();
         let earlier: Earlier = postcard::from_bytes(&unnamed).unwrap();
         assert_eq!(earlier.addresses.len(), 1);
 
         members.cluster = Some(ClusterId(0xab));
-        let bytes = postcard::to_stdvec(&members).unwrap();
+        let bytes = postcard::to_vec(&members).unwrap();
         let earlier: Earlier = postcard::from_bytes(&bytes).unwrap();
-        assert_eq!(postcard::to_stdvec(&earlier).unwrap(), bytes);
+        assert_eq!(postcard::to_vec(&earlier).unwrap(), bytes);
         assert_eq!(postcard::from_bytes::<Membership>(&bytes).unwrap(), members);
 
         let json = serde_json::to_string(&members).unwrap();

@@ -151,7 +151,7 @@ mod tests {
             .generate(1)
             .unwrap();
         let mut orders = BTreeSet::new();
-        for (pass, faults) in plan.faults.chunks_exact(3).enumerate() {
+        for (pass, faults) in plan.faults.as_chunks::<3>().0.iter().enumerate() {
             let order = Vec::from_iter(faults.iter().map(|fault| fault.target.to_string()));
             assert_eq!(BTreeSet::from_iter(&order).len(), 3);
             assert!(

@@ -1,4 +1,4 @@
-//! The command line of the `strata` program, which combines the store ([`strata`]), its [`simulation`] and its benchmarks.
+//! The command line of the `strata` program, which combines the store ([`strata`]) and its benchmarks.
 //! `shakedown strata` runs the same commands.
 
 mod bench;

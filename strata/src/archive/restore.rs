@@ -273,9 +273,9 @@ impl Source {
             file.meta.members = restored_membership(file.meta.members, None);
             into.create(&file.name).map_err(io_error(&file.name))?;
             let mut offset = 0;
-            for part in 0..archived.parts.len() {
-                jobs.push((files.len(), part, offset));
-                offset += archived.parts[part].bytes;
+            for (index, part) in archived.parts.iter().enumerate() {
+                jobs.push((files.len(), index, offset));
+                offset += part.bytes;
             }
             if offset != file.bytes {
                 let what = format!("{offset} bytes of parts, not {}", file.bytes);

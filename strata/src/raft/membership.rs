@@ -77,7 +77,7 @@ impl Membership {
     }
 
     pub(crate) fn encode(&self) -> Arc<[u8]> {
-        postcard::to_stdvec(self)
+        postcard::to_vec(self)
             .expect("a membership is plain data")
             .into()
     }

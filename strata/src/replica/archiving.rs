@@ -261,7 +261,10 @@ impl Replica {
             _ => {
                 let cluster = self.members.cluster?;
                 let applied_cluster = self.raft.members_at(self.machine.applied()).cluster;
-                Some(cluster).filter(|_| applied_cluster == Some(cluster))?
+                if applied_cluster != Some(cluster) {
+                    return None;
+                }
+                cluster
             }
         };
         Some(Claim {

@@ -188,7 +188,7 @@ fn the_first_leader_assigns_the_cluster_id_and_later_ones_keep_it() {
     // A log from an earlier version has a membership without a cluster ID.
     let mut old = log;
     let members = Membership::from_voters([ServerId(1)]);
-    old[0].data = postcard::to_stdvec(&members).unwrap().into();
+    old[0].data = postcard::to_vec(&members).unwrap().into();
     let (log, cluster_ids) = run_until_leader(9, old);
     assert_eq!((log.len(), cluster_ids), (3, vec![ClusterId(9)]));
     let named: Membership = postcard::from_bytes(&log[2].data).unwrap();

@@ -106,8 +106,8 @@ pub enum Frame {
 /// Appends a frame to `out`.
 pub fn encode(shard: ShardId, message: &Message, out: &mut Vec<u8>) {
     if let Message::Admission(_) = message {
-        let mut trailer =
-            postcard::to_extend(message, EXTENSION.to_vec()).expect("messages are plain data");
+        let mut trailer = EXTENSION.to_vec();
+        postcard::to_extend(message, &mut trailer).expect("messages are plain data");
         trailer.put_u16_le(shard.0);
         return encode_with(&Message::NOTHING, &trailer, out);
     }
@@ -155,7 +155,7 @@ fn decode_sender_info(mut trailer: &[u8]) -> Frame {
 fn encode_with(message: &Message, trailer: &[u8], out: &mut Vec<u8>) {
     let start = out.len();
     out.extend_from_slice(&[0; 8]);
-    *out = postcard::to_extend(message, std::mem::take(out)).expect("messages are plain data");
+    postcard::to_extend(message, out).expect("messages are plain data");
     out.extend_from_slice(trailer);
     let payload = &out[start + 8..];
     let (len, crc) = (payload.len() as u32, crc32c::crc32c(payload));

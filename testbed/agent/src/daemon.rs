@@ -108,7 +108,7 @@ impl Daemon {
 }
 
 async fn accept(listener: UnixListener, daemon: Arc<Daemon>) {
-    for connection in 0.. {
+    for connection in 0..u64::MAX {
         match listener.accept().await {
             Ok((stream, _)) => {
                 let daemon = daemon.clone();

@@ -27,7 +27,7 @@ use fuser::{FileAttr, FileHandle, INodeNo, Notifier, OpenAccMode, OpenFlags};
 use listing::Listing;
 use metadata::Ownership;
 use nix::libc;
-use parking_lot::{Condvar, Mutex, MutexGuard, RwLock, RwLockReadGuard};
+use parking_lot::{Condvar, Mutex, MutexGuard, RecursiveRwLock, RecursiveRwLockReadGuard, RwLock};
 use std::collections::{HashMap, HashSet};
 use std::ffi::OsStr;
 use std::fs::{self, File, Metadata, OpenOptions};
@@ -45,7 +45,7 @@ pub struct DiskState {
     root: PathBuf,
     _dir: File,
     /// Held shared while a path is in use, and exclusively for a rename or removal. Locked before `tree`.
-    names: RwLock<()>,
+    names: RecursiveRwLock<()>,
     tree: Mutex<Tree>,
     /// Open files by handle. `listings` holds the open directories.
     open: Mutex<HashMap<u64, Arc<OpenFile>>>,
@@ -83,7 +83,7 @@ pub struct DiskState {
 /// A path that refers to the same file for as long as this guard lives.
 struct Pinned<'s> {
     path: PathBuf,
-    _names: RwLockReadGuard<'s, ()>,
+    _names: RecursiveRwLockReadGuard<'s, ()>,
 }
 
 impl AsRef<Path> for Pinned<'_> {
@@ -112,7 +112,7 @@ impl DiskState {
         Ok(Self {
             root: format!("/proc/self/fd/{}", open.as_raw_fd()).into(),
             _dir: open,
-            names: RwLock::default(),
+            names: RecursiveRwLock::default(),
             tree: Mutex::new(Tree::new()),
             open: Mutex::default(),
             listings: Mutex::default(),
@@ -244,7 +244,7 @@ impl DiskState {
 
     fn path(&self, number: u64) -> io::Result<Pinned<'_>> {
         // Some requests hold two paths.
-        let _names = self.names.read_recursive();
+        let _names = self.names.read();
         Ok(Pinned {
             path: self.locate(number)?,
             _names,

@@ -494,7 +494,7 @@ async fn handshake_request(
     shared: &Shared,
     limit: Duration,
 ) -> std::result::Result<AgentResponse, String> {
-    let line = request_line(0, &command).ok_or("cannot serialize the request")?;
+    let line = request_line(0, command).ok_or("cannot serialize the request")?;
     // Read even if the send fails, because an agent that has exited may have reported why.
     let sent = send(&mut connection.to, &line).await;
     let reply = connection.lines.next(shared, limit).await;

@@ -46,11 +46,9 @@ fn collect(node: &Node, is_text: bool, report: &mut dyn FnMut(Range<usize>)) {
         }
         Content::List(items) => items.iter().for_each(|item| collect(item, is_text, report)),
         Content::Map(children) => {
-            for entry in children.chunks_exact(2) {
-                let is_text_field = entry[0]
-                    .text()
-                    .is_some_and(|key| TEXT_FIELDS.contains(&key));
-                collect(&entry[1], is_text || is_text_field, report);
+            for [key, value] in children.as_chunks().0 {
+                let is_text_field = key.text().is_some_and(|key| TEXT_FIELDS.contains(&key));
+                collect(value, is_text || is_text_field, report);
             }
         }
     }

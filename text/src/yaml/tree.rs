@@ -85,11 +85,11 @@ impl Node {
                     .get(index.parse::<usize>().ok()?)?
                     .find(strip_separator(rest)?, renamed)
             }
-            Content::Map(children) => children.chunks_exact(2).find_map(|entry| {
-                let key = entry[0].text()?;
+            Content::Map(children) => children.as_chunks().0.iter().find_map(|[key, value]| {
+                let key = key.text()?;
                 let mut names = std::iter::once(key).chain(renamed.other_name(key));
                 names.find_map(|name| {
-                    entry[1].find(strip_separator(path.strip_prefix(name)?)?, renamed)
+                    value.find(strip_separator(path.strip_prefix(name)?)?, renamed)
                 })
             }),
         }

@@ -742,7 +742,7 @@ pub(crate) mod tests {
         let probes: Vec<Probe> = (0..175).map(|n| probe(n * 200, is_up(n * 200))).collect();
         let run_checks = |startup_timeout_s: f64| {
             let run = Run {
-                startup_timeout_s: startup_timeout_s,
+                startup_timeout_s,
                 ..run(&CHECKS)
             };
             check(

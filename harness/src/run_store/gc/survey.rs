@@ -161,7 +161,11 @@ fn stored(
     }
     Ok(StoredRun {
         group: group(&path, root, enclosing),
-        age: started.map_or_else(|| since(modified_at), |time| since(time.into())),
+        age: since(
+            started
+                .and_then(|time| time.try_into().ok())
+                .unwrap_or(modified_at),
+        ),
         path,
         bytes,
         finished,
@@ -238,8 +242,8 @@ fn start_time(name: &str) -> Option<Timestamp> {
     let (time, seed) = name.split_once('-')?;
     let is_number = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
     let time = jiff::civil::DateTime::strptime("%Y%m%dT%H%M%SZ", time).ok()?;
-    let time = time.to_zoned(jiff::tz::TimeZone::UTC).ok()?;
-    seed.split('.').all(is_number).then(|| time.timestamp())
+    let time = jiff::tz::Offset::UTC.to_timestamp(time).ok()?;
+    seed.split('.').all(is_number).then_some(time)
 }
 
 /// Returns whether the results report no violation. Unreadable results count as a violation, so the run is kept.

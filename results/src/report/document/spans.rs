@@ -102,7 +102,7 @@ pub fn link(text: impl ToString, target: impl Into<String>) -> Text {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_./#".contains(c);
     let is_below = !target.starts_with('/') && !target.contains("..") && target.chars().all(plain);
     let mut linked = span(text, SpanStyle::Plain);
-    linked.0[0].link = Some(target).filter(|_| is_below);
+    linked.0[0].link = is_below.then_some(target);
     linked
 }
 

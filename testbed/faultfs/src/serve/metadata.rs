@@ -36,7 +36,7 @@ pub(super) struct Ownership {
 impl Ownership {
     /// Applies it to a file that this process has created in `directory`, with its own user and umask.
     pub fn apply(self, file: &Inode, directory: &Path) -> io::Result<()> {
-        let (found, Owner { uid, mut gid }) = (file.metadata()?, self.owner);
+        let (found, Owner { uid, mut gid, .. }) = (file.metadata()?, self.owner);
         if found.gid() != gid && fs::metadata(directory)?.mode() & libc::S_ISGID != 0 {
             gid = found.gid();
         }

@@ -7,21 +7,21 @@ use super::{DiskState, options};
 use crate::DiskFault;
 use crate::points::OperationKind as Kind;
 use fuser::{
-    Errno, FileAttr, FileHandle, Filesystem, FopenFlags, Generation, INodeNo, InitFlags,
-    IoctlFlags, KernelConfig, LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate,
-    ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyIoctl, ReplyLseek, ReplyOpen,
-    ReplyStatfs, ReplyStatx, ReplyWrite, ReplyXattr, Request, StatxAttr, StatxMask, TimeOrNow,
-    WriteFlags,
+    Errno, FallocateFlags, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation,
+    INodeNo, InitFlags, IoctlFlags, KernelConfig, LockOwner, Mode, OpenFlags, Owner, RenameFlags,
+    ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyIoctl,
+    ReplyLseek, ReplyOpen, ReplyStatfs, ReplyStatx, ReplyWrite, ReplyXattr, Request,
+    SecurityContext, SetAttr, StatxAttr, StatxMask, Whence, WriteFlags,
 };
 use nix::libc;
-use nix::sys::stat::{Mode, SFlag, mknod};
+use nix::sys::stat::{self, SFlag, mknod};
 use rustix::fs::XattrFlags;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, symlink};
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, UNIX_EPOCH};
 use std::{fs, io, thread};
 
 /// How long the kernel may cache entries and attributes. Only this crate changes the backing files, and it invalidates
@@ -137,8 +137,13 @@ fn xattr(reply: ReplyXattr, capacity: u32, bytes: io::Result<Option<Vec<u8>>>) {
     }
 }
 
-fn ownership(owner: Owner, mode: u32, umask: u32) -> Ownership {
-    let mode = Some(mode & !umask);
+/// Returns the permission bits of a new file.
+fn permissions(mode: Mode, umask: Mode) -> u32 {
+    mode.difference(umask).bits().into()
+}
+
+fn ownership(owner: Owner, mode: Mode, umask: Mode) -> Ownership {
+    let mode = Some(permissions(mode, umask));
     Ownership { owner, mode }
 }
 
@@ -153,6 +158,8 @@ impl Filesystem for Server {
             // An old kernel works without it.
             let _ = config.add_capabilities(capability);
         }
+        // The parts of a large direct write must arrive in order, so that a crash point names the same part in every run.
+        config.remove_capabilities(InitFlags::FUSE_ASYNC_DIO);
         Ok(())
     }
 
@@ -178,7 +185,6 @@ impl Filesystem for Server {
         _: &Request,
         ino: INodeNo,
         _: Option<FileHandle>,
-        _: u32,
         _: StatxMask,
         reply: ReplyStatx,
     ) {
@@ -201,21 +207,20 @@ impl Filesystem for Server {
         &self,
         request: &Request,
         ino: INodeNo,
-        mode: Option<u32>,
-        uid: Option<u32>,
-        gid: Option<u32>,
-        size: Option<u64>,
-        atime: Option<TimeOrNow>,
-        mtime: Option<TimeOrNow>,
-        _: Option<SystemTime>,
+        changes: SetAttr,
         fh: Option<FileHandle>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<fuser::BsdFileFlags>,
         drops_privileges: bool,
         reply: ReplyAttr,
     ) {
+        let SetAttr {
+            uid,
+            gid,
+            size,
+            atime,
+            mtime,
+            ..
+        } = changes;
+        let mode = changes.mode.map(|mode| u32::from(mode.bits()));
         let change = move |disk: &DiskState, _: &[u8]| {
             if drops_privileges {
                 drop_privileges(&disk.inode(ino.0)?.0)?;
@@ -241,11 +246,12 @@ impl Filesystem for Server {
         ino: INodeNo,
         name: &OsStr,
         value: &[u8],
-        flags: i32,
+        flags: fuser::XattrFlags,
         _: u32,
+        _: bool,
         reply: ReplyEmpty,
     ) {
-        let flags = XattrFlags::from_bits_retain(flags as u32);
+        let flags = XattrFlags::from_bits_retain(flags.bits().cast_unsigned());
         self.change_xattr(request, (ino, name), Some(value), flags, reply);
     }
 
@@ -279,15 +285,25 @@ impl Filesystem for Server {
         request: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        umask: u32,
+        kind: FileType,
+        mode: Mode,
+        umask: Mode,
         rdev: u32,
         owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
-        let kind = SFlag::from_bits_truncate(mode & libc::S_IFMT);
+        let kind = match kind {
+            FileType::NamedPipe => SFlag::S_IFIFO,
+            FileType::CharDevice => SFlag::S_IFCHR,
+            FileType::BlockDevice => SFlag::S_IFBLK,
+            FileType::Directory => SFlag::S_IFDIR,
+            FileType::RegularFile => SFlag::S_IFREG,
+            FileType::Symlink => SFlag::S_IFLNK,
+            FileType::Socket => SFlag::S_IFSOCK,
+        };
         let ownership = ownership(owner, mode, umask);
-        let mode = Mode::from_bits_truncate(mode & !umask);
+        let mode = stat::Mode::from_bits_truncate(permissions(mode, umask));
         let make = move |path: &Path| Ok(mknod(path, kind, mode, rdev.into())?);
         let mutation = Mutation::new(self, request, Kind::Create, &[Entry(parent, name)]);
         self.make(mutation, (parent, name), ownership, reply, make);
@@ -298,12 +314,17 @@ impl Filesystem for Server {
         request: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        umask: u32,
+        mode: Mode,
+        umask: Mode,
         owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
-        let make = move |path: &Path| fs::DirBuilder::new().mode(mode & !umask).create(path);
+        let make = move |path: &Path| {
+            fs::DirBuilder::new()
+                .mode(permissions(mode, umask))
+                .create(path)
+        };
         let mutation = Mutation::new(self, request, Kind::Mkdir, &[Entry(parent, name)]);
         self.make(
             mutation,
@@ -341,6 +362,7 @@ impl Filesystem for Server {
         link_name: &OsStr,
         target: &Path,
         owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
         let target = target.to_owned();
@@ -403,16 +425,20 @@ impl Filesystem for Server {
         request: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        umask: u32,
-        flags: i32,
+        mode: Mode,
+        umask: Mode,
+        flags: OpenFlags,
         _: bool,
         owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
-        let mut options = options(OpenFlags(flags));
-        options.write(true).create(true).mode(mode & !umask);
-        options.create_new(flags & libc::O_EXCL != 0);
+        let mut options = options(flags);
+        options
+            .write(true)
+            .create(true)
+            .mode(permissions(mode, umask));
+        options.create_new(flags.0 & libc::O_EXCL != 0);
         let mutation = Mutation::new(self, request, Kind::Create, &[Entry(parent, name)]);
         let name = name.to_owned();
         let ownership = ownership(owner, mode, umask);
@@ -425,11 +451,12 @@ impl Filesystem for Server {
         &self,
         _: &Request,
         parent: INodeNo,
-        mode: u32,
-        umask: u32,
-        _: i32,
+        mode: Mode,
+        umask: Mode,
+        _: OpenFlags,
         _: bool,
         owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
         created(
@@ -597,13 +624,13 @@ impl Filesystem for Server {
         fh: FileHandle,
         offset: u64,
         length: u64,
-        mode: i32,
+        mode: FallocateFlags,
         reply: ReplyEmpty,
     ) {
         let mutation = Mutation::new(self, request, Kind::Fallocate, &[File(ino)]);
         self.mutate(
             mutation,
-            move |disk, _| disk.fallocate(fh, offset..offset + length, mode),
+            move |disk, _| disk.fallocate(fh, offset..offset + length, mode.bits()),
             |_, outcome| empty(reply, outcome),
         );
     }
@@ -613,8 +640,8 @@ impl Filesystem for Server {
         _: &Request,
         ino: INodeNo,
         fh: FileHandle,
-        offset: i64,
-        whence: i32,
+        offset: u64,
+        whence: Whence,
         reply: ReplyLseek,
     ) {
         let disk = Arc::clone(&self.0);

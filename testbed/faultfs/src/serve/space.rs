@@ -93,15 +93,19 @@ impl DiskState {
     }
 
     /// Executes an `lseek` with `SEEK_DATA` or `SEEK_HOLE`. The kernel handles the other kinds.
-    pub(super) fn seek(&self, handle: FileHandle, offset: i64, whence: i32) -> io::Result<i64> {
+    pub(super) fn seek(
+        &self,
+        handle: FileHandle,
+        offset: u64,
+        whence: fuser::Whence,
+    ) -> io::Result<u64> {
         let open = self.handle(handle)?;
-        let whence = if whence == libc::SEEK_DATA {
-            Whence::SeekData
-        } else {
-            Whence::SeekHole
+        let whence = match whence {
+            fuser::Whence::Data => Whence::SeekData,
+            fuser::Whence::Hole => Whence::SeekHole,
         };
         // This moves the descriptor's position, which `sparse` uses.
         let _state = open.content.lock();
-        Ok(lseek(&open.file, offset, whence)?)
+        Ok(lseek(&open.file, offset.cast_signed(), whence)?.cast_unsigned())
     }
 }

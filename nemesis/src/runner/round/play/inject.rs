@@ -138,7 +138,7 @@ impl Play<'_, '_, '_> {
             self.count_snapshots(&nodes[0], step.phase, is_hit).await;
         }
 
-        let only = Some(&nodes[0]).filter(|_| nodes.len() == 1 && step.phase != Phase::Steady);
+        let only = (nodes.len() == 1 && step.phase != Phase::Steady).then_some(&nodes[0]);
         let victim = Vec::from_iter(chained.victim.as_ref().or(only).cloned());
         let survivor = if chained.has_survived_error || holds {
             victim.clone()
