@@ -1,6 +1,6 @@
 //! The settings of a store, which `--set key=value` changes, and which experiments and explorations vary.
 
-use crate::{System, Unit};
+use crate::{IntervalSetting, System};
 use serde::Serialize;
 use std::time::Duration;
 
@@ -34,18 +34,6 @@ pub struct SettingDoc {
     pub default: &'static str,
     pub allowed: &'static str,
     pub help: &'static str,
-}
-
-/// A setting that controls the interval between checkpoints.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct IntervalSetting {
-    pub key: &'static str,
-    pub unit: Unit,
-    /// `from` and `to` are the minimum and maximum values that enable checkpoints.
-    pub from: u64,
-    pub to: u64,
-    /// The value that disables checkpoints.
-    pub never: Option<&'static str>,
 }
 
 /// A setting whose value is not the store's own default.
@@ -110,9 +98,10 @@ impl dyn System + '_ {
         let Some(configuration) = self.configuration() else {
             return Vec::new();
         };
-        let deviation = |SettingDoc { key, .. }| {
+        let deviation = |SettingDoc { key, default, .. }| {
             let value = configuration.setting(key)?;
-            let stock = configuration.stock_value(key)?;
+            let stock = configuration.stock_value(key);
+            let stock = stock.unwrap_or_else(|| default.to_owned());
             (value != stock).then_some(Deviation {
                 key,
                 value,

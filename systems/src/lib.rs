@@ -23,6 +23,7 @@ pub mod described;
 mod diagnostics;
 pub mod durability;
 mod image;
+mod interval;
 pub mod library;
 pub mod log_excerpt;
 pub mod maelstrom;
@@ -47,14 +48,13 @@ pub use backups::{Archive, Backups};
 pub use bulk_writes::BulkWrites;
 pub use checker::history::observed::ServerStatus;
 pub use cluster::{Clients, Restart};
-pub use configuration::{
-    Configuration, Deviation, IntervalSetting, SERVER_DEFAULT, SettingDoc, time_unit,
-};
+pub use configuration::{Configuration, Deviation, SERVER_DEFAULT, SettingDoc, time_unit};
 pub use contract::{
     Contract, Durability, FailureDetection, Guarantees, Interval, PermittedAnomaly, Promises,
     TradeOff, Unit,
 };
 pub use diagnostics::{Diagnostics, Exchange};
+pub use interval::IntervalSetting;
 pub use maintenance::{
     Argument, Call, Maintenance, Performed, Task, TaskEffect, TaskTarget, Traffic,
 };

@@ -24,6 +24,8 @@ pub struct Properties {
     pub clients_per_program: usize,
     /// How the checked operations reach the store, for reports.
     pub protocol: &'static str,
+    /// How a plain write reaches it, if the description has a request for that. Other operations may still need a program.
+    pub write_protocol: Option<&'static str>,
 }
 
 impl Default for Properties {
@@ -37,6 +39,7 @@ impl Default for Properties {
             clients_are_programs: false,
             clients_per_program: 1,
             protocol: "its own adapter",
+            write_protocol: None,
         }
     }
 }

@@ -35,10 +35,12 @@ pub enum Unit {
     Entries,
     /// Log bytes.
     Bytes,
+    Mebibytes,
+    Milliseconds,
     Seconds,
     /// Seconds, written with a unit suffix: `30s`.
     SecondsWithUnit,
-    /// Seconds, followed by a minimum number of changes, which is always one: `30 1`.
+    /// Pairs of seconds and a minimum number of changes. A value that we write has one pair: `30 1`.
     SecondsAndChanges,
     /// Log size as a percentage of the last checkpoint's size.
     Percent,
@@ -50,11 +52,17 @@ impl Unit {
         match self {
             Unit::Entries => Interval::Entries(number),
             Unit::Bytes => Interval::Bytes(number),
+            Unit::Mebibytes => Interval::Bytes(number.saturating_mul(1 << 20)),
+            Unit::Milliseconds => Interval::Seconds(number as f64 / 1e3),
             Unit::Percent => Interval::Bytes(number.saturating_mul(1 << 20) / 100),
             Unit::Seconds | Unit::SecondsWithUnit | Unit::SecondsAndChanges => {
                 Interval::Seconds(number as f64)
             }
         }
+    }
+
+    pub fn is_size(self) -> bool {
+        matches!(self, Unit::Bytes | Unit::Mebibytes)
     }
 
     /// Formats a number in the setting's syntax.

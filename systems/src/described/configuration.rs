@@ -1,7 +1,6 @@
 //! The settings of a described store, and the values that are worth trying.
 
 use super::Described;
-use super::description::SettingMeaning;
 use crate::{Configuration, IntervalSetting, SettingDoc, Software, Unit};
 
 impl Configuration for Described {
@@ -32,13 +31,7 @@ impl Configuration for Described {
     fn intervals(&self) -> Vec<IntervalSetting> {
         let settings = self.description.settings.iter();
         let intervals = settings.filter_map(|(key, setting)| {
-            let unit = match setting.means? {
-                SettingMeaning::IntervalEntries => Unit::Entries,
-                SettingMeaning::IntervalBytes => Unit::Bytes,
-                SettingMeaning::IntervalPercent => Unit::Percent,
-                SettingMeaning::IntervalSeconds => Unit::Seconds,
-                SettingMeaning::IntervalSecondsChanges => Unit::SecondsAndChanges,
-            };
+            let unit = setting.interval_unit(key)?;
             Some(IntervalSetting {
                 key,
                 unit,

@@ -4,25 +4,14 @@ use super::Described;
 use super::description::Settings;
 use super::operations::WATCH_PROGRESS;
 use crate::cluster::Quorum;
-use crate::{
-    Configuration, Contract, FailureDetection, Guarantees, Interval, Promises, TradeOff, Unit,
-};
+use crate::{Configuration, Contract, FailureDetection, Guarantees, Promises, TradeOff};
 use std::sync::atomic::Ordering;
 
 impl Contract for Described {
     fn guarantees(&self) -> Guarantees {
         let settings = self.deployment.settings.lock();
-        let interval = self.intervals().into_iter().find_map(|setting| {
-            // A percentage cannot be converted to an interval without knowing the size of the state.
-            let value = settings
-                .get(setting.key)
-                .filter(|_| setting.unit != Unit::Percent)?;
-            if setting.never == Some(value) {
-                return Some(Interval::Never);
-            }
-            let number = value.split_whitespace().next()?.parse().ok()?;
-            Some(setting.unit.interval(number))
-        });
+        let mut intervals = self.intervals().into_iter();
+        let interval = intervals.find_map(|setting| setting.interval(settings.get(setting.key)?));
         Guarantees {
             interval,
             ..Guarantees::default()

@@ -9,7 +9,7 @@ pub(super) mod schema;
 mod setting;
 
 pub use logs::{BackgroundWork, LogRules};
-pub use setting::{Setting, SettingMeaning};
+pub use setting::Setting;
 
 use super::operations::CLIENT_LOCAL_READS;
 use super::request::{OneOrMany, Request};

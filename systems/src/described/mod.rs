@@ -253,13 +253,22 @@ impl Described {
 fn properties(description: &Description) -> Properties {
     let clients_are_programs = !description.client_command().is_empty();
     let mut operations = description.operations.values();
-    let protocol = if clients_are_programs {
-        "a client program"
-    } else if operations.any(|operation| !operation.request.redis.is_empty()) {
+    let request_protocol = if operations.any(|operation| !operation.request.redis.is_empty()) {
         "the Redis protocol"
     } else {
         "HTTP/1.1"
     };
+    let protocol = if clients_are_programs {
+        "a client program"
+    } else {
+        request_protocol
+    };
+    let mut program_operations = description
+        .client
+        .iter()
+        .flat_map(|client| &client.operations);
+    let is_write_a_request =
+        description.request("write").is_some() && !program_operations.any(|name| name == "write");
     let threshold = description.server.slow_response_threshold;
     let client = description.client.as_ref();
     Properties {
@@ -271,6 +280,7 @@ fn properties(description: &Description) -> Properties {
         clients_are_programs,
         clients_per_program: client.map_or(1, |client| client.parallel),
         protocol,
+        write_protocol: is_write_a_request.then_some(request_protocol),
     }
 }
 

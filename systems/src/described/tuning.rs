@@ -334,9 +334,11 @@ impl BulkWrites for Described {
             )));
         }
         let pipeline = self.pipeline()?;
-        Some(Box::new(
-            pipeline.writer(&pools.pipeline, node.server(pipeline.port))?,
-        ))
+        Some(Box::new(pipeline.writer(
+            &pools.pipeline,
+            node.server(pipeline.port),
+            &self.description.fail.0,
+        )?))
     }
 }
 

@@ -440,6 +440,15 @@ fn new_tuning(
             "--curves: {axis} is already varied; pass its values with --values"
         )));
     }
+    let current = checked.system.setting(setting.key);
+    let requested = if axis == setting.key {
+        &args.values[..]
+    } else {
+        &[]
+    };
+    for value in current.iter().chain(requested) {
+        setting.check(value).map_err(Failure::usage)?;
+    }
     let (spec, faults) = (
         &checked.spec,
         args.after.iter().copied().unique().collect_vec(),

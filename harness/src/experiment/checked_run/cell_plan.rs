@@ -8,9 +8,7 @@ use crate::spec::TestSpec;
 use results::experiment::{CellSetup, Experiment, Fault, Interval};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use systems::time_unit;
-use systems::{System, Unit};
-use text::units;
+use systems::{System, time_unit};
 
 /// A cell and the parameters of its runs.
 pub(crate) struct CellPlan {
@@ -124,23 +122,9 @@ fn varied_interval(system: &dyn System, settings: &BTreeMap<String, String>) -> 
         .intervals()
         .into_iter()
         .find(|setting| is_varied(setting.key))?;
-    let value = system
-        .setting(setting.key)
-        .filter(|value| Some(value.as_str()) != setting.never)?;
-    match setting.unit {
-        Unit::Entries => value.parse().ok().map(Interval::Entries),
-        Unit::Bytes => units::Unit::Bytes.count(&value).ok().map(Interval::Bytes),
-        Unit::Seconds | Unit::SecondsAndChanges => value
-            .split_whitespace()
-            .next()?
-            .parse()
-            .ok()
-            .map(Interval::Seconds),
-        Unit::SecondsWithUnit => {
-            units::duration(&value).map(|time| Interval::Seconds(time.as_secs_f64()))
-        }
-        _ => None,
-    }
+    let interval = setting.interval(&system.setting(setting.key)?)?;
+    // With this one disabled, another may still apply.
+    (interval != Interval::Never).then_some(interval)
 }
 
 /// Formats a cell, as in `kill-leader, checkpoint.every=100 sync=always`.

@@ -206,7 +206,11 @@ fn describe(checked: &ValidatedTest) -> Result<Side> {
         failure_detection: detection
             .map(|detection| format!("{}: {}", Span(detection.timeout), detection.about)),
         protocol: protocol.to_owned(),
-        speed_protocol: system.bulk_protocol().unwrap_or(protocol).to_owned(),
+        speed_protocol: system
+            .bulk_protocol()
+            .or(system.properties().write_protocol)
+            .unwrap_or(protocol)
+            .to_owned(),
         deviations: system
             .deviations()
             .iter()
@@ -254,10 +258,13 @@ fn acknowledgement(system: &dyn System) -> String {
     {
         losses.insert(0, "in any failover".into());
     }
-    if losses.is_empty() {
+    if !losses.is_empty() {
+        format!("may be lost {}", losses.join("; and "))
+    } else if system.guarantees().durability == Some(Durability::Always) {
         "must survive a failover and a power loss".into()
     } else {
-        format!("may be lost {}", losses.join("; and "))
+        // A description lists the losses that its store permits. It does not state that there are no others.
+        "no loss is declared".into()
     }
 }
 
@@ -318,17 +325,13 @@ mod tests {
     #[test]
     fn the_promise_of_an_acknowledgement_follows_the_settings() {
         for (store, settings, expected) in [
-            ("etcd", None, "must survive a failover and a power loss"),
+            ("etcd", None, "no loss is declared"),
             (
                 "nats",
                 None,
                 "may be lost in a power loss of the leader or a majority, within 120 s",
             ),
-            (
-                "nats",
-                Some(("sync", "always")),
-                "must survive a failover and a power loss",
-            ),
+            ("nats", Some(("sync", "always")), "no loss is declared"),
             (
                 "redis-sentinel",
                 Some(("appendfsync", "always")),

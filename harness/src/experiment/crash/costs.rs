@@ -74,7 +74,7 @@ impl Writer<'_> {
         let window = (rate * (PACED_SHARE * trial_s).max(1.0)) as u64;
         let mut max_cycle_s = MAX_CYCLE_SHARE * trial_s;
         // Such a cycle cannot be predicted, because its first writes may add whole pages to the log.
-        let needs_long_cycle = tail.setting.unit == Unit::Bytes && was_full && trial.round == 1;
+        let needs_long_cycle = tail.setting.unit.is_size() && was_full && trial.round == 1;
         if needs_long_cycle || tail.targets.limits_costs() {
             // A trial that runs out of time loses its other samples too.
             let long_cycle_s =
@@ -148,7 +148,7 @@ impl Writer<'_> {
     /// Returns the interval in writes. If it is set in bytes, a few writes show how much each adds to the log, which may be a whole page.
     async fn writes_per_cycle(&self) -> Result<Option<f64>> {
         let interval = self.interval(self.checked.spec.prefill.0);
-        if self.tail.setting.unit != Unit::Bytes {
+        if !self.tail.setting.unit.is_size() {
             return Ok(interval);
         }
         let before = self.restarts.log(self.checked).await;
@@ -270,7 +270,7 @@ impl Writer<'_> {
             Coverage::Partial
         });
         // A log in bytes grows more slowly once its pages have been written.
-        let longest_cycle_s = if unit == Unit::Bytes {
+        let longest_cycle_s = if unit.is_size() {
             cycle_s.max(max_cycle_s)
         } else {
             cycle_s

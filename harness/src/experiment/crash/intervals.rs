@@ -1,7 +1,7 @@
 //! Converts between the intervals of a store and numbers of writes, and says how much of one a crash trial writes.
 
 use results::experiment::{Design, TunePlan};
-use systems::{IntervalSetting, Unit};
+use systems::Unit;
 
 /// Share of its interval to which a log is filled before the crash.
 pub(crate) const LOG_FILL: f64 = 0.97;
@@ -21,14 +21,16 @@ pub(crate) fn writes_per_unit(
     let write_bytes = plan.write_bytes;
     match unit {
         Unit::Bytes => writes_in(1, write_bytes),
+        Unit::Mebibytes => writes_in(1 << 20, write_bytes),
         Unit::Percent => writes_in(checkpoint_bytes.max(write_bytes), write_bytes) / 100.0,
         Unit::Entries => 1.0,
-        _ => design.writes_per_s,
+        Unit::Milliseconds => design.writes_per_s / 1e3,
+        Unit::Seconds | Unit::SecondsWithUnit | Unit::SecondsAndChanges => design.writes_per_s,
     }
 }
 
 pub(crate) fn is_time(unit: Unit) -> bool {
-    !matches!(unit, Unit::Entries | Unit::Bytes | Unit::Percent)
+    !unit.is_size() && !matches!(unit, Unit::Entries | Unit::Percent)
 }
 
 /// Returns the approximate number of writes in a log of `log_bytes`.
@@ -48,20 +50,4 @@ pub(crate) fn target_log(
         max *= state_bytes as f64 / design.prefill_bytes as f64;
     }
     interval.map_or(max, |writes| max.min(LOG_FILL * writes))
-}
-
-/// Parses the value of an interval. Returns `None` if it disables checkpoints.
-pub(crate) fn number_of(setting: &IntervalSetting, value: &str) -> Option<u64> {
-    let word = value
-        .split_whitespace()
-        .next()
-        .filter(|_| setting.never != Some(value))?;
-    let with_unit = || match setting.unit {
-        Unit::Bytes => text::units::size(word),
-        _ => Some(text::units::duration(word)?.as_secs().max(1)),
-    };
-    word.parse()
-        .ok()
-        .or_else(with_unit)
-        .filter(|number| *number > 0)
 }

@@ -6,9 +6,7 @@
 use super::cycle::CheckpointId;
 use super::{Restarts, nominal_time, overwrites};
 use crate::exit::Result;
-use crate::experiment::crash::intervals::{
-    LOG_FILL, is_time, number_of, target_log, writes_per_unit,
-};
+use crate::experiment::crash::intervals::{LOG_FILL, is_time, target_log, writes_per_unit};
 use crate::progress::Progress;
 use crate::run::load::maintenance::Maintenance;
 use crate::run::load::prefill::Writes;
@@ -18,7 +16,7 @@ use results::experiment::{Design, Targets, TunePlan};
 use std::cell::Cell;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use systems::{IntervalSetting, Unit};
+use systems::IntervalSetting;
 use tokio::time::{Instant, sleep};
 use workloads::seed::derive;
 
@@ -136,7 +134,8 @@ impl<'a> Writer<'a> {
             setting,
             ..
         } = self.tail;
-        let number = number_of(setting, self.checked.settings().get(setting.key)?)?;
+        let settings = self.checked.settings();
+        let number = setting.number(settings.get(setting.key)?, design.writes_per_s)?;
         Some(number as f64 * writes_per_unit(setting.unit, plan, design, checkpoint_bytes))
     }
 
@@ -206,7 +205,7 @@ impl<'a> Writer<'a> {
                     (longest as u64).saturating_sub(self.written.get()),
                 );
                 if is_in_bytes
-                    && setting.unit == Unit::Bytes
+                    && setting.unit.is_size()
                     && attempt == 0
                     && target.max(length) < full
                     && left > 0

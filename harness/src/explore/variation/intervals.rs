@@ -61,7 +61,9 @@ fn interval_value(interval: &IntervalSetting, writes_per_second: u64, tenths: u6
     let target = match interval.unit {
         Unit::Entries => entries,
         Unit::Bytes => entries * ENTRY_BYTES,
+        Unit::Mebibytes => (entries * ENTRY_BYTES) >> 20,
         Unit::Percent => tenths * 2,
+        Unit::Milliseconds => tenths * 100,
         Unit::Seconds | Unit::SecondsWithUnit | Unit::SecondsAndChanges => tenths.div_ceil(10),
     };
     interval

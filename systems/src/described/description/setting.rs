@@ -67,8 +67,8 @@ pub enum SettingMeaning {
     IntervalSeconds,
     /// A checkpoint is due when the log has grown by this percentage of the last checkpoint's size. 0 means never.
     IntervalPercent,
-    /// Redis's `save` format: pairs of seconds and a minimum number of changes. The first pair gives the interval. An
-    /// empty value means never.
+    /// Redis's `save` format: pairs of seconds and a minimum number of changes. The pair that is reached first
+    /// gives the interval. An empty value means never.
     IntervalSecondsChanges,
 }
 
@@ -110,10 +110,10 @@ impl Setting {
     /// Computes the effective default and the text that lists the allowed values. `here` is the value of `{here}` in
     /// the default.
     pub(in crate::described) fn complete(&mut self, name: &str, here: &str) {
-        self.unit = match self.means {
+        self.unit = match self.interval_unit(name) {
             _ if !self.is_numeric() => None,
-            Some(SettingMeaning::IntervalBytes) => Some(Unit::Bytes),
-            Some(SettingMeaning::IntervalSeconds) => Some(Unit::Seconds),
+            Some(crate::Unit::Bytes) => Some(Unit::Bytes),
+            Some(crate::Unit::Seconds) => Some(Unit::Seconds),
             _ => Unit::from_name(name),
         };
         let default = self.concealed_default(name, &self.default_in(here).unwrap_or_default());
@@ -122,6 +122,26 @@ impl Setting {
             self.help += &format!("; the store's own default is {stock}");
         }
         self.allowed_text = self.allowed();
+    }
+
+    /// Returns the unit in which the store takes this interval. `means` gives the dimension, and the name or the default the scale.
+    pub(in crate::described) fn interval_unit(&self, name: &str) -> Option<crate::Unit> {
+        let default = self.default.literal().unwrap_or_default();
+        let takes_unit = !self.is_numeric()
+            && default.ends_with(char::is_alphabetic)
+            && text::units::duration(&default).is_some();
+        Some(match (self.means?, Unit::from_name(name)) {
+            (SettingMeaning::IntervalEntries, _) => crate::Unit::Entries,
+            (SettingMeaning::IntervalPercent, _) => crate::Unit::Percent,
+            (SettingMeaning::IntervalSecondsChanges, _) => crate::Unit::SecondsAndChanges,
+            (SettingMeaning::IntervalBytes, Some(Unit::Mebibytes)) => crate::Unit::Mebibytes,
+            (SettingMeaning::IntervalBytes, _) => crate::Unit::Bytes,
+            (SettingMeaning::IntervalSeconds, _) if takes_unit => crate::Unit::SecondsWithUnit,
+            (SettingMeaning::IntervalSeconds, Some(Unit::Milliseconds)) => {
+                crate::Unit::Milliseconds
+            }
+            (SettingMeaning::IntervalSeconds, _) => crate::Unit::Seconds,
+        })
     }
 
     /// Returns whether any text is allowed as its value.
@@ -369,6 +389,27 @@ mod tests {
             ("items", "1KiB"),
         ] {
             assert!(resolve(key, value).is_err(), "{key}={value}");
+        }
+    }
+
+    #[test]
+    fn an_interval_has_the_scale_of_its_name_or_its_default() {
+        let text =
+            "{system: a, port: 1, server: {start: [a]}, operations: {read: {get: /}}, settings: {
+            every.ms: {default: 2min, from: 100, means: interval-seconds, help: a},
+            wal.mib: {default: 1GiB, from: 1, means: interval-bytes, help: a},
+            timer: {default: 2m, means: interval-seconds, help: a},
+            seconds: {default: 2m, from: 1, means: interval-seconds, help: a}}}";
+        let description = Description::parse(text, "a.yaml").unwrap();
+        let values = description.resolve_settings(&BTreeMap::new()).unwrap();
+        for (key, unit, value) in [
+            ("every.ms", crate::Unit::Milliseconds, "120000"),
+            ("wal.mib", crate::Unit::Mebibytes, "1024"),
+            ("timer", crate::Unit::SecondsWithUnit, "2m"),
+            ("seconds", crate::Unit::Seconds, "120"),
+        ] {
+            assert_eq!(description.settings[key].interval_unit(key), Some(unit));
+            assert_eq!(values[key], value);
         }
     }
 

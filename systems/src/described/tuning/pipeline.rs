@@ -13,6 +13,7 @@ use super::pool::{Pool, Shared};
 use super::{check_write_placeholder, write_resolver};
 use crate::Client;
 use crate::described::operations;
+use crate::described::response::{Conditions, ServerResponse};
 use crate::described::template::{Template, fill_all};
 use crate::request::{Failure, outcome, within};
 use async_trait::async_trait;
@@ -107,11 +108,18 @@ impl Section {
         })
     }
 
-    pub fn writer(&self, pool: &Arc<Pool<Connection>>, server: SocketAddr) -> Option<Writer> {
+    /// Returns a client for one server. `refusals` recognize the errors after which a write has definitely not taken effect.
+    pub fn writer(
+        &self,
+        pool: &Arc<Pool<Connection>>,
+        server: SocketAddr,
+        refusals: &'static [Conditions],
+    ) -> Option<Writer> {
         let (protocol, templates) = self.protocols().next()?;
         Some(Writer {
             protocol,
             templates: templates.to_vec(),
+            refusals,
             pool: pool.clone(),
             server,
             connection: None,
@@ -285,6 +293,7 @@ async fn read_bytes(input: &mut Input, buffer: &mut Vec<u8>, length: usize) -> i
 pub(super) struct Writer {
     protocol: Protocol,
     templates: Vec<Template>,
+    refusals: &'static [Conditions],
     pool: Arc<Pool<Connection>>,
     server: SocketAddr,
     connection: Option<Arc<Shared<Connection>>>,
@@ -331,9 +340,17 @@ impl Writer {
             .await
             .inspect_err(|_| shared.mark_broken())?;
         self.connection = Some(shared);
-        error.map_or(Ok(()), |error| {
-            Err(Failure::indefinite(format!("answer: {error}")))
-        })
+        let Some(error) = error else { return Ok(()) };
+        let reason = format!("answer: {error}");
+        let response = ServerResponse::of_error(error);
+        let resolver = write_resolver(write);
+        let mut refusals = self.refusals.iter();
+        if protocol == Protocol::Redis && refusals.any(|refusal| refusal.hold(&response, &resolver))
+        {
+            Err(Failure::definite(reason))
+        } else {
+            Err(Failure::indefinite(reason))
+        }
     }
 }
 

@@ -273,8 +273,9 @@ pub fn value_size(text: &str) -> std::result::Result<Size, String> {
 
 pub fn write_rate(text: &str) -> std::result::Result<u64, String> {
     let rate = text::units::parse_rate(text).ok();
-    rate.filter(|rate| *rate > 0)
-        .ok_or_else(|| "expected writes per second, such as 3000/s".to_owned())
+    rate.filter(|rate| *rate > 0).ok_or_else(|| {
+        "expected a whole number of writes per second, at least 1/s, such as 3000/s".to_owned()
+    })
 }
 
 fn bandwidth(text: &str) -> std::result::Result<Size, String> {

@@ -6,7 +6,7 @@
 
 use super::{CYCLES_TO_ALIGN, HEADROOM, MAX_CHECK_STATE_BYTES};
 use crate::experiment::crash::capacity::Capacity;
-use crate::experiment::crash::intervals::{LOG_FILL, is_time, number_of, writes_per_unit};
+use crate::experiment::crash::intervals::{LOG_FILL, is_time, writes_per_unit};
 use crate::run::load::prefill::VALUE;
 use itertools::Itertools;
 use results::amounts::{size, two_digits};
@@ -265,7 +265,7 @@ impl Planner<'_> {
             .get(key)
             .or(self.plan.settings.get(key))?;
         Some(
-            number_of(&self.setting, value)? as f64
+            self.setting.number(value, design.writes_per_s)? as f64
                 * writes_per_unit(self.setting.unit, self.plan, design, state_bytes),
         )
     }

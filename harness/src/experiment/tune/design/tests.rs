@@ -126,6 +126,21 @@ fn five_intervals_surround_the_current_one_as_far_as_their_logs_can_be_filled() 
 }
 
 #[test]
+fn save_points_that_the_user_names_are_all_planned() {
+    let save = IntervalSetting {
+        unit: Unit::SecondsAndChanges,
+        from: 1,
+        ..EVERY
+    };
+    let named = |_: &mut Experiment, plan: &mut TunePlan, _: &mut Capacity| {
+        plan.values = vec!["5 1".into(), "5 100".into()];
+    };
+    let plan = plan(save, "5 1000 300 1", named).unwrap();
+    let values = values(&plan, "5 1000 300 1").into_iter().sorted();
+    assert_eq!(Vec::from_iter(values), ["5 1", "5 100", "5 1000 300 1"]);
+}
+
+#[test]
 fn each_interval_has_three_samples_and_a_check_for_each_fault() {
     let plan = plan(EVERY, "10000", |_, _, _| {}).unwrap();
     for (variant, fault) in itertools::iproduct!(planned(&plan), FAULTS) {

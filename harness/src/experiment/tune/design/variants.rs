@@ -1,7 +1,7 @@
 //! Chooses the values that a tuning compares.
 
 use super::planner::Planner;
-use crate::experiment::crash::intervals::{LOG_FILL, is_time, number_of, writes_per_unit};
+use crate::experiment::crash::intervals::{LOG_FILL, is_time, writes_per_unit};
 use crate::run::load::prefill::VALUE;
 use crate::spec::Size;
 use itertools::Itertools;
@@ -52,10 +52,12 @@ impl Planner<'_> {
     fn add_intervals(&self, design: &mut Design, reach: f64) -> Option<usize> {
         let setting = &self.setting;
         let per_unit = writes_per_unit(setting.unit, self.plan, design, design.prefill_bytes);
+        let writes_per_s = design.writes_per_s;
+        let number_of = |value: &String| setting.number(value, writes_per_s);
         let current = self.plan.settings.get(setting.key).cloned();
         let (mut values, mut reserve) = (self.plan.values.clone(), None);
         if values.is_empty() {
-            let current = current.as_ref().and_then(|value| number_of(setting, value));
+            let current = current.as_ref().and_then(number_of);
             // With fixed writes, a checkpoint must still precede the longest log.
             let reachable = design.writes as f64
                 / per_unit
@@ -81,8 +83,15 @@ impl Planner<'_> {
         }
         // The current value comes first, so that it survives if another value has the same number.
         let mut values = Vec::from_iter(current.into_iter().chain(values).chain(reserve.clone()));
-        values.sort_by_key(|value| number_of(setting, value).unwrap_or(u64::MAX));
-        values.dedup_by_key(|value| number_of(setting, value));
+        values.sort_by_key(|value| number_of(value).unwrap_or(u64::MAX));
+        // Save points with one interval differ at other write rates, and a duration is rounded, so the user's own values all stay.
+        let is_number_exact = !matches!(
+            setting.unit,
+            Unit::SecondsAndChanges | Unit::SecondsWithUnit
+        );
+        if is_number_exact || self.plan.values.is_empty() {
+            values.dedup_by_key(|value| number_of(value));
+        }
         design.unit = Some(setting.unit);
         let mut reserved = None;
         for value in values {
@@ -90,7 +99,7 @@ impl Planner<'_> {
             if Some(&value) == reserve.as_ref() {
                 reserved = Some(variant);
             }
-            let number = number_of(setting, &value);
+            let number = number_of(&value);
             design.intervals.insert(value, number);
         }
         reserved
@@ -104,7 +113,7 @@ impl Planner<'_> {
             (0..18).flat_map(move |power| digits.iter().map(move |digit| digit * 10u64.pow(power)))
         };
         let series: Vec<u64> = match setting.unit {
-            Unit::Bytes => (0..60).map(|power| 1 << power).collect(),
+            unit if unit.is_size() => (0..60).map(|power| 1 << power).collect(),
             // Few long cycles fit into a tuning.
             unit if is_time(unit) => decades(&[1, 2, 3, 5]).collect(),
             _ => decades(&[1, 3]).collect(),

@@ -2,7 +2,7 @@
 
 use super::crashes::{CrashTrial, Parts};
 use crate::exit::Result;
-use crate::experiment::crash::intervals::{MAX_CYCLE_SHARE, is_time, number_of, writes_per_unit};
+use crate::experiment::crash::intervals::{MAX_CYCLE_SHARE, is_time, writes_per_unit};
 use crate::experiment::crash::{Crash, Loss, Moment};
 use results::Measurement;
 use results::experiment::{Fault, Metric};
@@ -103,7 +103,7 @@ impl Search {
             .checked
             .settings()
             .get(setting.key)
-            .and_then(|value| number_of(&setting, value));
+            .and_then(|value| setting.number(value, tail.design.writes_per_s));
         let cycle_s = number.map(|number| {
             number as f64 * writes_per_unit(setting.unit, tail.plan, tail.design, state_bytes)
                 / tail.design.writes_per_s

@@ -21,19 +21,21 @@ async fn write_two(section: &str, script: Vec<(&'static [u8], Vec<u8>)>) -> ([St
         received
     });
     let section: Section = serde_yaml::from_str(section).unwrap();
+    let refusals = &*vec![serde_yaml::from_str("error: [READONLY]").unwrap()].leak();
     let write = async |key: i64, value: &str| {
         let op = Op::Write {
             key: key.into(),
             value: checker::Value::Text(value.into()),
         };
         match section
-            .writer(&pool, server)
+            .writer(&pool, server, refusals)
             .unwrap()
             .invoke(&op, TIMEOUT)
             .await
         {
             Outcome::Ok(_) => "ok".to_owned(),
-            Outcome::Fail(reason) | Outcome::Info(reason) => reason.to_string(),
+            Outcome::Fail(reason) => format!("refused, {reason}"),
+            Outcome::Info(reason) => reason.to_string(),
         }
     };
     let outcomes = futures::future::join(write(1, "a"), write(2, "b")).await;
@@ -41,10 +43,17 @@ async fn write_two(section: &str, script: Vec<(&'static [u8], Vec<u8>)>) -> ([St
 }
 
 #[tokio::test]
+async fn an_error_that_the_description_does_not_list_may_have_taken_effect() {
+    let script = vec![(&b"b\r\n"[..], b"-TIMEOUT no quorum\r\n+OK\r\n".to_vec())];
+    let (outcomes, _) = write_two("redis: [SET, '{key}', '{value}']", script).await;
+    assert_eq!(outcomes, ["answer: TIMEOUT no quorum", "ok"]);
+}
+
+#[tokio::test]
 async fn redis_commands_do_not_wait_for_each_other() {
     let script = vec![(&b"b\r\n"[..], b"-READONLY a replica\r\n+OK\r\n".to_vec())];
     let (outcomes, received) = write_two("redis: [SET, '{key}', '{value}']", script).await;
-    assert_eq!(outcomes, ["answer: READONLY a replica", "ok"]);
+    assert_eq!(outcomes, ["refused, answer: READONLY a replica", "ok"]);
     assert_eq!(
         received,
         b"*3\r\n$3\r\nSET\r\n$1\r\n1\r\n$1\r\na\r\n*3\r\n$3\r\nSET\r\n$1\r\n2\r\n$1\r\nb\r\n"
