@@ -264,7 +264,7 @@ fn junit_has_a_case_for_each_check_and_gate_and_distinguishes_invalid_from_unkno
     );
     assert_eq!(xml.matches("<testcase").count(), cases);
     let first = "key 4: read &quot;a&quot; &lt; b";
-    let failure = format!("<failure message=\"{first}\nafter c\">{first}\nafter c</failure>");
+    let failure = format!("<failure message=\"{first}&#10;after c\">{first}\nafter c</failure>");
     assert!(xml.contains(&failure), "{xml}");
     assert!(xml.contains("name=\"seed\" value=\"7\""));
 }
