@@ -55,11 +55,12 @@ fn why_unavailable() -> Option<String> {
     ))
 }
 
-/// Returns the path of the agent, which is next to the directory of the test programs.
+/// Returns the path of the agent, which is next to the directory `build` that has the test programs below it.
 fn agent() -> PathBuf {
     let executable = std::env::current_exe().expect("a running program has a path");
     let directory = executable
-        .parent()
+        .ancestors()
+        .find(|directory| directory.ends_with("build"))
         .and_then(Path::parent)
         .unwrap_or(Path::new("."));
     directory.join("shakedown-agent")

@@ -237,5 +237,6 @@ class Disk:
 
 if __name__ == "__main__":
     with socket.socket(fileno=int(sys.argv[1])) as parent:
-        socket.send_fds(parent, [b"."], [install_filter()])
+        # Nobody serves the filter until it is sent, so no file may be opened in between. `socket.send_fds` may import a module.
+        parent.sendmsg([b"."], [(socket.SOL_SOCKET, socket.SCM_RIGHTS, struct.pack("i", install_filter()))])
     os.execvp(sys.argv[2], sys.argv[2:])
