@@ -15,6 +15,8 @@ pub trait Configuration: Send + Sync {
     fn setting(&self, name: &str) -> Option<String>;
     /// Returns the value that the store uses for a setting when it is not configured, if that is known to differ from ours.
     fn stock_value(&self, name: &str) -> Option<String>;
+    /// Returns whether this value of a setting must be kept out of reports.
+    fn is_secret(&self, name: &str, value: &str) -> bool;
     /// Returns whether a setting allows only one value, because the adapter depends on it.
     fn is_fixed(&self, name: &str) -> bool;
     /// Returns a value of a setting as the store's own configuration has it, such as `--snapshot-count=10000`.
@@ -93,13 +95,16 @@ impl dyn System + '_ {
             .unwrap_or_default()
     }
 
-    /// Returns the settings whose values are not the store's own defaults.
+    /// Returns the settings whose values are not the store's own defaults, apart from those that hold a secret.
     pub fn deviations(&self) -> Vec<Deviation> {
         let Some(configuration) = self.configuration() else {
             return Vec::new();
         };
         let deviation = |SettingDoc { key, default, .. }| {
             let value = configuration.setting(key)?;
+            if configuration.is_secret(key, &value) || text::secrets::redact(&value) != value {
+                return None;
+            }
             let stock = configuration.stock_value(key);
             let stock = stock.unwrap_or_else(|| default.to_owned());
             (value != stock).then_some(Deviation {

@@ -17,6 +17,11 @@ impl Configuration for Described {
         by_version.or_else(|| self.description.settings.get(name)?.stock_value())
     }
 
+    fn is_secret(&self, name: &str, value: &str) -> bool {
+        let setting = self.description.settings.get(name);
+        setting.is_some_and(|setting| setting.is_secret_from_variable(name, value))
+    }
+
     fn is_fixed(&self, name: &str) -> bool {
         self.description
             .settings

@@ -24,6 +24,10 @@ impl Configuration for Strata {
         settings::stock_value(name).map(str::to_owned)
     }
 
+    fn is_secret(&self, name: &str, value: &str) -> bool {
+        text::secrets::is_secret_setting(name, value)
+    }
+
     fn is_fixed(&self, _name: &str) -> bool {
         false
     }
