@@ -72,6 +72,10 @@ pub trait Observer: Send {
     fn postpones(&mut self) -> Option<String> {
         None
     }
+    /// Returns whether a fault may wait for the recovery from the last one. A user's schedule keeps its own times.
+    fn awaits_recoveries(&self) -> bool {
+        false
+    }
     /// Returns which server is still catching up, if the next fault should wait for it. The observer must bound the delay.
     fn catching_up(&mut self) -> Option<String> {
         None
@@ -249,6 +253,7 @@ impl<'a> Run<'a> {
         let plan = self.plan;
         let end = Duration::from_millis(plan.duration_ms * MAX_DURATION_FACTOR);
         let mut faults_started = 0;
+        let mut demoted_at = Instant::now();
         for faults in plan.groups() {
             let fault = &faults[0];
             if earliest > self.ctx.clock.at(end + *self.failover_wait.lock()) {
@@ -259,10 +264,19 @@ impl<'a> Run<'a> {
             if self.wait(planned.max(earliest), None).await? == Flow::Stop {
                 break;
             }
+            if *fault.target.nodes() == Target::Leader
+                && self.await_demotion(demoted_at).await? == Flow::Stop
+            {
+                break;
+            }
             let Some(before) = self.await_turn(fault).await? else {
                 break;
             };
+            let leader = before.leader().cloned();
             self.run_group(faults, before).await?;
+            if let Some(demotion) = self.demotion_of(leader).await {
+                demoted_at = Instant::now() + demotion;
+            }
             faults_started += faults.len();
             if let Some(within) = faults
                 .iter()
@@ -276,6 +290,34 @@ impl<'a> Run<'a> {
         }
         // The last fault's recovery belongs to the run as well.
         self.wait_after_last_fault(earliest).await
+    }
+
+    /// Returns how long a former leader may still act as one, if the last faults have replaced it.
+    async fn demotion_of(&self, former: Option<NodeId>) -> Option<Duration> {
+        let (former, demotion) = (former?, self.ctx.system.failure_detection()?.demotion);
+        if demotion.is_zero() || !self.observer.lock().awaits_recoveries() {
+            return None;
+        }
+        let view = View::take(self.ctx).await;
+        let mut followed = view
+            .responses()
+            .filter_map(|(_, status)| status.leader.as_deref());
+        followed
+            .any(|leader| leader != former.as_str())
+            .then_some(demotion)
+    }
+
+    /// Waits until a former leader has stepped down. Until then its writes would pass for the failover from the next fault.
+    async fn await_demotion(&self, demoted_at: Instant) -> Result<Flow> {
+        let left = demoted_at.saturating_duration_since(Instant::now());
+        if left.is_zero() {
+            return Ok(Flow::Continue);
+        }
+        self.observer
+            .lock()
+            .waiting("the former leader may not have stepped down yet");
+        *self.failover_wait.lock() += left;
+        self.wait(demoted_at, None).await
     }
 
     async fn wait_after_last_fault(&self, until: Instant) -> Result<()> {

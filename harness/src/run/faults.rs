@@ -241,6 +241,10 @@ impl nemesis::Observer for StepForwarder {
         self.listeners.recovery.postponement()
     }
 
+    fn awaits_recoveries(&self) -> bool {
+        self.awaits_catch_ups
+    }
+
     fn catching_up(&mut self) -> Option<String> {
         if self.awaits_catch_ups {
             self.listeners.recovery.catching_up()
