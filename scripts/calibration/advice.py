@@ -1,5 +1,6 @@
 """The cases that check the advice of `tune`: the dials of the planted store and the targets are drawn, so the right answer is known."""
 
+import itertools
 import math
 import random
 from collections.abc import Iterator
@@ -12,11 +13,13 @@ from calibration.command import Case
 from calibration.planted import WRITE_RATE, Setup
 from calibration.table import AT_LEAST, AT_MOST, MISSING, UNSURE, Reading, Row
 
-DRAWS = 20
+DRAWS = 40
 # The shortest interval that planted.yaml allows.
 MIN_INTERVAL = 100
 # An RTO applies to this share of the crashes, which come at any point of the cycle.
 SHARE = 0.95
+# The share of the draws that have each of the behaviours which a simple model of a store lacks.
+UNUSUAL_SHARE = 0.3
 
 
 def advice(seed: int, program: Path, directory: Path) -> list[Row]:
@@ -33,24 +36,40 @@ def advice(seed: int, program: Path, directory: Path) -> list[Row]:
     def between(low: float, high: float) -> int:
         return round(math.exp(draws.uniform(math.log(low), math.log(high))))
 
-    rto_ms, rpo_ms = between(600, 4000), between(200, 4000) if dials["keeps"] == "checkpoint" else 0
+    unusual = [
+        {"checkpoint.ms": between(500, 12000)},
+        {"merge.every": draws.choice([4, 10, 20]), "chain.ms": between(20, 500)},
+        {"min.entries": between(500, 20000)},
+        {"quadratic.us": between(5000, 500000)},
+    ]
+    dials |= {"merge.every": 1, "chain.ms": 0, "min.entries": 0, "quadratic.us": 0}
+    for behaviour in unusual:
+        if draws.random() < UNUSUAL_SHARE:
+            dials |= behaviour
+    rto_ms, rpo_ms = between(600, 8000), between(200, 4000) if dials["keeps"] == "checkpoint" else 0
     spec = setup.spec(dials, nodes=1, clients=3, rate=50, background={"rate": WRITE_RATE, "clients": 8})
     report = setup.run(["tune", "spec.yaml", "--rto", f"{rto_ms}ms", "--rpo", f"{rpo_ms}ms", "--state", "1MiB", "--for", "3m"], spec, nodes=1)
     restarts = [line for line in setup.truth("ready") if line["replayed"] > 0]
     # The start of a process takes longer on a busy machine, and its spread counts towards the RTO.
-    starts_ms = [line["age_ms"] - line["replayed"] * dials["replay.us"] / 1e3 for line in restarts]
-    checkpoint_ms = median(line["ms"] for line in setup.truth("checkpoint"))
+    starts_ms = [line["age_ms"] - line["replay_ms"] for line in restarts]
+    checkpoint_ms = median([line["ms"] for line in setup.truth("checkpoint")] or [dials["checkpoint.ms"]])
+    during_checkpoint = WRITE_RATE * checkpoint_ms / 1e3
 
     def percent_of_targets(interval: int) -> float:
-        logs = [percent / 100 * interval + WRITE_RATE * checkpoint_ms / 1e3 for percent in range(101)]
-        recoveries_ms = sorted(start_ms + log * dials["replay.us"] / 1e3 for start_ms in starts_ms for log in logs)
+        cycle = max(interval, dials["min.entries"], during_checkpoint)
+        logs = [percent / 100 * cycle + during_checkpoint for percent in range(101)]
+        replays_ms = [log * dials["replay.us"] / 1e3 + (log / 1e3) ** 2 * dials["quadratic.us"] / 1e3 for log in logs]
+        chains_ms = [chain * dials["chain.ms"] for chain in range(dials["merge.every"])]
+        recoveries_ms = sorted(map(sum, itertools.product(starts_ms, replays_ms, chains_ms)))
         shares = [recoveries_ms[int(SHARE * len(recoveries_ms))] / rto_ms]
         if rpo_ms:
-            shares.append((1e3 * interval / WRITE_RATE + checkpoint_ms) / rpo_ms)
+            shares.append((1e3 * cycle / WRITE_RATE + checkpoint_ms) / rpo_ms)
         return float(100 * max(shares))
 
     found = report["summary"]["advice"]
-    if found["chosen"] is not None:
+    # An advice that is only likely leaves its targets not judged.
+    is_judged = all(item["outcome"] == "passed" for item in report["conclusion"]["items"] if item["subject"] == "target")
+    if found["chosen"] is not None and is_judged:
         interval = int(report["experiment"]["variants"][found["chosen"]]["settings"]["every"])
         return [Row("tune: advice", "%", Reading(AT_MOST, 100), percent_of_targets(interval), 0)]
     claim = Reading(AT_LEAST, 100) if found["outcome"] == "no-setting" else Reading(MISSING, None, UNSURE)

@@ -89,9 +89,13 @@ impl Runs<'_> {
                 .cell(trial.cell)
                 .is_some_and(|cell| cell.method == Method::Check)
             {
-                trial
-                    .samples
-                    .retain(|sample| sample.metric == Metric::WritesAtStake);
+                // Such a restart is warm, and has a smaller state, so it is no sample of the crash trials' figure.
+                trial.samples.retain_mut(|sample| {
+                    if sample.metric == Metric::Rto {
+                        sample.metric = Metric::CheckedRto;
+                    }
+                    matches!(sample.metric, Metric::CheckedRto | Metric::WritesAtStake)
+                });
             }
         }
         Ok(trials)

@@ -1,6 +1,7 @@
 //! The cluster of the crash trials: it starts on a clone of a base state, crashes, and restarts from its files or from a copy.
 //!
-//! [`base`] loads the state that variants share, or takes it from [`source`]. [`tail`] writes on top of it, [`power_loss`] crashes
+//! [`base`] loads the state that variants share, or takes it from [`source`]. [`tail`] writes on top of it, [`rehearsal`]
+//! watches its checkpoints, [`power_loss`] crashes
 //! the servers and finds what they lose, [`costs`] measures what a setting costs, and [`catch_up`] times a returning follower.
 //! [`empty`] has what needs no state, and [`observe`] watches the servers.
 //!
@@ -30,6 +31,7 @@ mod observe;
 pub(crate) mod page_cache;
 mod pilot;
 mod power_loss;
+mod rehearsal;
 mod remote;
 mod source;
 mod tail;
@@ -37,8 +39,9 @@ mod tail;
 pub use catch_up::Absence;
 pub use observe::largest;
 pub use power_loss::{Crash, Crashed, Loss, Moment};
+pub use rehearsal::Overrun;
 pub(crate) use source::make_private;
-pub use tail::{FilledLog, Tail, Writer};
+pub use tail::{Fill, FilledLog, Tail, Writer};
 
 use crate::exit::{At as _, Failure, Result};
 use crate::progress::Progress;

@@ -180,7 +180,13 @@ fn deciding(experiment: &Experiment, planned: &[Task]) -> Vec<Task> {
     }
     let is_timed =
         |cell: &Cell| cell.method != Method::Check && experiment.judged.contains(&cell.fault);
-    let open = Summary::new(experiment).advice.open;
+    let summary = Summary::new(experiment);
+    let open = &summary.advice.open;
+    let is_met = |cell: &Cell| {
+        summary
+            .row(cell.variant)
+            .is_some_and(|row| row.meets_target_after(cell.fault))
+    };
     // One slow recovery must not rule out the last candidate.
     let is_begun_reserve =
         |cell: &Cell| cell.wanted == 0 && (1..MIN_SAMPLES).contains(&experiment.sample_count(cell));
@@ -198,7 +204,7 @@ fn deciding(experiment: &Experiment, planned: &[Task]) -> Vec<Task> {
         let wanted = match cell.wanted {
             // A reserve is needed only if no planned variant can decide.
             0 if count < MIN_SAMPLES && !planned.iter().any(|other| is_timed(other)) => MIN_SAMPLES,
-            _ if is_timed(cell) && count > 0 => MAX_SAMPLES.min(count + 1),
+            _ if is_timed(cell) && count > 0 && !is_met(cell) => MAX_SAMPLES.min(count + 1),
             _ => 0,
         };
         remaining(experiment, cell, wanted)

@@ -52,7 +52,7 @@ fn a_killed_comparison_resumes_and_a_store_that_does_not_start_keeps_its_column(
         sentence(1)
     );
     let rows = report["standings"]["rows"].as_array().unwrap();
-    assert_eq!(rows.len(), 9);
+    assert_eq!(rows.len(), 10);
     for row in rows {
         assert_eq!(
             row["sides"][0]["samples"].as_array().unwrap().len(),

@@ -96,11 +96,11 @@ pub fn fault_result<'a>(row: &'a Value, fault: &str) -> &'a Value {
 }
 
 /// Tunes the interval of the planted store, and returns the results.
-fn tune_planted(flags: &str) -> Value {
+fn tune_planted(flags: &str, expected_code: i32) -> Value {
     let flags = format!("tune --nodes 1 --vary every {flags} --json --system");
     let (code, stdout, stderr) =
         Sandbox::on_disk().run(&Vec::from_iter(flags.split(' ').chain([PLANTED])));
-    assert_eq!(code, 0, "{stdout}{stderr}");
+    assert_eq!(code, expected_code, "{stdout}{stderr}");
     serde_json::from_str(&stdout).unwrap()
 }
 
@@ -115,7 +115,7 @@ fn planted_effects_are_measured_within_a_fifth() {
     if !has(&["python3"]) {
         return;
     }
-    let results = tune_planted("--values 5000 --prefill 1MiB --rto 5s --for 5m");
+    let results = tune_planted("--values 5000 --prefill 1MiB --rto 5s --for 5m", 0);
     let effect = &results["effects"][0];
     assert_eq!([&effect["from"], &effect["to"]], ["100", "5000"]);
     assert_within_a_fifth(&effect["difference"], 0.2 * (5_000.0 - 100.0));
@@ -127,11 +127,53 @@ fn planted_recoveries_of_a_larger_state_are_predicted_within_a_fifth() {
     if !has(&["python3"]) {
         return;
     }
-    let results = tune_planted("--values 300 --after kill-all --state 1GiB --rto 10m --for 4m");
+    // So distant a prediction makes the advice only likely.
+    let results = tune_planted(
+        "--values 300 --after kill-all --state 1GiB --rto 10m --for 4m",
+        2,
+    );
     let predicted = &fault_result(&results["summary"]["rows"][0], "kill-all")["recovery"]["median"];
     assert_eq!(predicted["basis"], "predicted");
     // A key has 1 KiB. The log and the fixed 100 ms add less than a thousandth.
     assert_within_a_fifth(&predicted["value"], 0.3e-3 * 1_048_576.0);
+}
+
+#[test]
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_a_store_whose_worst_restart_misses_the_rto_does_not_meet_it() {
+    if !has(&["python3"]) {
+        return;
+    }
+    let store = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../scripts/calibration/store/planted.yaml"
+    );
+    // At the end of the interval, each of these restarts within 2 s.
+    for dials in [
+        "checkpoint.ms=6000 replay.us=4000",
+        "checkpoint.ms=50 merge.every=20 chain.ms=500",
+        "min.entries=15000 replay.us=1000",
+    ] {
+        let _permit = cluster_permit();
+        let sandbox = Sandbox::on_disk();
+        let truth = format!("truth={}", sandbox.dir.path().display());
+        let flags = "tune --nodes 1 --after kill-all --state 1MiB --write-rate 100/s --rto 4s --vary every --values 100 --for 2m --json";
+        let mut args = Vec::from_iter(flags.split(' ').chain(["--system", store]));
+        for dial in dials.split(' ').chain(["every=300", &truth]) {
+            args.extend(["--set", dial]);
+        }
+        let (code, stdout, stderr) = sandbox.run(&args);
+        let results: Value = serde_json::from_str(&stdout).expect(&stderr);
+        let rows = results["summary"]["rows"].as_array().unwrap();
+        assert!(
+            fault_result(&rows[0], "kill-all")["recovery"]["median"]["value"].is_f64(),
+            "{dials}: {stdout}"
+        );
+        assert!(
+            [2, 3].contains(&code) && rows.iter().all(|row| row["status"] != "met"),
+            "{dials}: {stdout}"
+        );
+    }
 }
 
 #[test]

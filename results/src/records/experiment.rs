@@ -76,7 +76,7 @@ pub struct Experiment {
     pub variants: Vec<Variant>,
     /// In the order of their numbers.
     pub cells: Vec<Cell>,
-    /// The faults that the RTO applies to.
+    /// The faults that a target for a time applies to. See [`Self::judged_by`].
     pub judged: Vec<Fault>,
     pub targets: Targets,
     /// Time limit for all trials together. With one, an undecided answer gets more samples than planned.
@@ -121,6 +121,9 @@ pub struct Experiment {
 pub struct Targets {
     /// 95 % of the recoveries from each judged fault must end within this time.
     pub rto_s: Option<f64>,
+    /// The same for the catch-up of a follower.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub catch_up_s: Option<f64>,
     pub rpo_s: Option<f64>,
     pub p99_s: Option<f64>,
     pub memory_bytes: Option<f64>,
@@ -297,6 +300,12 @@ pub enum Metric {
     RestartReads,
     /// Number of snapshots that a returning follower needed.
     Transfers,
+    /// Number of checkpoints that were seen to complete between the base state and a crash.
+    Age,
+    /// Like `Rto`, in a run that only checks the store.
+    CheckedRto,
+    /// Total time without service from a fault until the next, including any outage when its server returns.
+    Downtime,
 }
 
 /// The unit in which the samples of a metric are stored.
@@ -336,18 +345,22 @@ impl Metric {
             Self::RestartCpu => "CPU",
             Self::RestartReads => "read",
             Self::Transfers => "snapshot transfers",
+            Self::Age => "checkpoints before",
+            Self::CheckedRto => "in a checked run",
+            Self::Downtime => "downtime",
         }
     }
 
     pub fn unit(self) -> Unit {
         use Metric::*;
         match self {
-            Rto | CatchUp | Rpo | P50 | P99 | Election | WarmRto | RestartCpu => Unit::Seconds,
+            Rto | CatchUp | Rpo | P50 | P99 | Election | WarmRto | RestartCpu | CheckedRto
+            | Downtime => Unit::Seconds,
             BytesPerWrite | CheckpointBytesPerWrite | Memory | Disk | LogBytes | RestartReads => {
                 Unit::Bytes
             }
             Throughput => Unit::PerSecond,
-            WritesAtStake | LostWrites | Log | Writes | Transfers => Unit::Count,
+            WritesAtStake | LostWrites | Log | Writes | Transfers | Age => Unit::Count,
             LogFill | Cpu | HarnessCpuShare => Unit::Ratio,
         }
     }
@@ -367,6 +380,7 @@ impl Targets {
     pub fn limits(&self) -> Vec<(Metric, f64)> {
         let all = [
             (Metric::Rto, self.rto_s),
+            (Metric::CatchUp, self.catch_up_s),
             (Metric::Rpo, self.rpo_s),
             (Metric::P99, self.p99_s),
             (Metric::Memory, self.memory_bytes),
@@ -382,6 +396,7 @@ impl Targets {
     pub fn or(self, earlier: Self) -> Self {
         Self {
             rto_s: self.rto_s.or(earlier.rto_s),
+            catch_up_s: self.catch_up_s.or(earlier.catch_up_s),
             rpo_s: self.rpo_s.or(earlier.rpo_s),
             p99_s: self.p99_s.or(earlier.p99_s),
             memory_bytes: self.memory_bytes.or(earlier.memory_bytes),
@@ -408,6 +423,27 @@ impl Experiment {
     pub fn cell(&self, number: u32) -> Option<&Cell> {
         let position = self.cells.binary_search_by_key(&number, |cell| cell.number);
         self.cells.get(position.ok()?)
+    }
+
+    /// Makes these targets apply to each of the `measured` faults whose time they limit.
+    pub fn judge(&mut self, targets: Targets, measured: &[Fault]) {
+        for fault in measured {
+            let has_target = targets.limit(Metric::recovery_from(*fault)).is_some();
+            if has_target && !self.judged.contains(fault) {
+                self.judged.push(*fault);
+            }
+        }
+    }
+
+    /// Returns the faults that the RTO or the target for a catch-up applies to. The RTO also applies to a judged catch-up, unless
+    /// that has a target of its own and the RTO has other faults.
+    pub fn judged_by(&self, metric: Metric) -> Vec<Fault> {
+        let judged = self.judged.iter().copied();
+        let own = Vec::from_iter(judged.filter(|fault| Metric::recovery_from(*fault) == metric));
+        if metric == Metric::Rto && (self.targets.catch_up_s.is_none() || own.is_empty()) {
+            return self.judged.clone();
+        }
+        own
     }
 
     pub fn trials_of(&self, cell: u32) -> impl Iterator<Item = &Trial> + Clone {

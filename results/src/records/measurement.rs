@@ -33,6 +33,8 @@ pub enum MissingReason {
     OtherWriters,
     /// An earlier release measured it with an instrument that was wrong.
     EarlierRelease,
+    /// No checkpoint was seen to complete when it was due.
+    NoCheckpoint,
 }
 
 /// Whether a target holds. The variants are ordered so that `max` combines several targets.
@@ -158,6 +160,7 @@ impl fmt::Display for MissingReason {
                 "the data are not on a block device whose writes the kernel counts"
             }
             Self::OtherWriters => "other programs wrote to disk at the same time",
+            Self::NoCheckpoint => "no checkpoint completed when it was due",
             Self::EarlierRelease => "an earlier release used a wrong method",
         })
     }

@@ -12,6 +12,10 @@ settings:
   failover.ms: {default: 1000, from: 100, to: 100000, help: silence of the leader after which another server takes over}
   load.ms: {default: 200, from: 0, to: 100000, help: time to load the checkpoint}
   replay.us: {default: 0, from: 0, to: 100000, help: time to replay one entry}
+  quadratic.us: {default: 0, from: 0, to: 10000000, help: time that a replay takes in addition for the square of its thousands of entries}
+  merge.every: {default: 1, from: 1, to: 1000, help: "checkpoints are incremental, and are merged when there are this many"}
+  chain.ms: {default: 0, from: 0, to: 100000, help: time to load each incremental checkpoint}
+  min.entries: {default: 0, from: 0, to: 100000000, help: "a shorter log gets no checkpoint, whatever the interval"}
   catch-up.ms: {default: 500, from: 0, to: 100000, help: time that a returning follower then needs}
   every: {default: 1000000, from: 100, to: 100000000, means: interval-entries, help: entries between two checkpoints}
   checkpoint.ms: {default: 300, from: 0, to: 100000, help: time that a checkpoint takes after its stall}
@@ -44,6 +48,10 @@ server:
     - failover.ms={set.failover.ms}
     - load.ms={set.load.ms}
     - replay.us={set.replay.us}
+    - quadratic.us={set.quadratic.us}
+    - merge.every={set.merge.every}
+    - chain.ms={set.chain.ms}
+    - min.entries={set.min.entries}
     - catch-up.ms={set.catch-up.ms}
     - every={set.every}
     - checkpoint.ms={set.checkpoint.ms}

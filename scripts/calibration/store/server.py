@@ -81,6 +81,8 @@ class Server:
         self.offset: int = saved["offset"]
         self.term: int = saved["term"]
         self.leader: str = OPTIONS["first"] if IS_ALONE else saved["leader"]
+        self.chain: int = saved.get("chain", 0)
+        """The number of incremental checkpoints since they were last merged."""
         self.checkpointed = self.index
 
     def recover(self) -> None:
@@ -96,13 +98,15 @@ class Server:
         if has_lost:
             time.sleep(seconds("rebuild.ms"))
             self.sync_position(self.index)
+        replay_s = 0.0
         if (DATA / "started").exists():
-            time.sleep(seconds("load.ms") + replayed * seconds("replay.us"))
+            replay_s = replayed * seconds("replay.us") + (replayed / 1e3) ** 2 * seconds("quadratic.us") + self.chain * seconds("chain.ms")
+            time.sleep(seconds("load.ms") + replay_s)
             if self.leader != ADDRESS:
                 self.behind = (0, {})
         (DATA / "started").touch()
         resident_kib = int(Path("/proc/self/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE") >> 10
-        record("ready", age_ms=process_age_s() * 1e3, replayed=replayed, has_lost=has_lost, resident_kib=resident_kib)
+        record("ready", age_ms=process_age_s() * 1e3, replayed=replayed, replay_ms=replay_s * 1e3, has_lost=has_lost, resident_kib=resident_kib)
 
     def sync_position(self, index: int) -> None:
         os.pwrite(self.position, b"%20d" % index, 0)
@@ -169,10 +173,11 @@ class Server:
         return encode("\r\n".join(fields))
 
     def checkpoint_if_due(self) -> None:
-        if self.is_checkpointing or self.index - self.checkpointed < int(OPTIONS["every"]):
+        if self.is_checkpointing or self.index - self.checkpointed < max(int(OPTIONS["every"]), int(OPTIONS["min.entries"])):
             return
         self.is_checkpointing, self.checkpointed = True, self.index
-        state = {"values": self.values, "index": self.index, "offset": self.offset, "term": self.term, "leader": self.leader}
+        self.chain = (self.chain + 1) % int(OPTIONS["merge.every"])
+        state = {"values": self.values, "index": self.index, "offset": self.offset, "term": self.term, "leader": self.leader, "chain": self.chain}
         start = time.monotonic()
         time.sleep(seconds("stall.ms"))
         record("stall", ms=(time.monotonic() - start) * 1e3)

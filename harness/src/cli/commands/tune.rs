@@ -35,6 +35,9 @@ pub struct TuneArgs {
     /// Recovery time objective: 95 % of recoveries must finish within this time
     #[arg(long, value_name = "TIME")]
     pub rto: Option<Span>,
+    /// 95 % of returning followers must catch up within this time, while the writes go on
+    #[arg(long, value_name = "TIME")]
+    pub catch_up: Option<Span>,
     /// Recovery point objective: a power loss or a total loss may lose at most this time of writes; 0: no acknowledged
     /// write
     #[arg(long, value_name = "TIME", value_parser = super::sweep::rpo)]
@@ -103,6 +106,7 @@ const MIN_FIXED_WRITES: u64 = 500;
 impl TuneArgs {
     fn targets(&self) -> Targets {
         Targets {
+            catch_up_s: self.catch_up.map(|time| time.0.as_secs_f64()),
             p99_s: self.p99.map(|time| time.0.as_secs_f64()),
             memory_bytes: self.memory.map(|size| size.0 as f64),
             disk_bytes: self.disk.map(|size| size.0 as f64),
@@ -277,12 +281,21 @@ fn resumed(args: &TuneArgs, path: &Path) -> Result<Experiment> {
         || args.seed.is_some()
     {
         return Err(Failure::usage(format!(
-            "{} has already started: only --rto, --rpo, --memory, --p99, --disk and --for can change",
+            "{} has already started: only --rto, --catch-up, --rpo, --memory, --p99, --disk and --for can change",
             path.display()
         )));
     }
     let mut experiment = Experiment::read(path).map_err(Failure::usage)?;
-    if !args.after.is_empty() && args.after != experiment.judged {
+    let measured = experiment
+        .tuning
+        .as_ref()
+        .map(|plan| plan.faults.clone())
+        .unwrap_or_default();
+    if !args
+        .after
+        .iter()
+        .all(|fault| experiment.judged.contains(fault))
+    {
         let [given, judged] =
             [&args.after, &experiment.judged].map(|faults| faults.iter().join(","));
         return Err(Failure::usage(format!(
@@ -294,6 +307,7 @@ fn resumed(args: &TuneArgs, path: &Path) -> Result<Experiment> {
         experiment.budget_s = Some(experiment.spent_s() + more.0.as_secs_f64());
     }
     experiment.targets = args.targets().or(experiment.targets);
+    experiment.judge(args.targets(), &measured);
     Ok(experiment)
 }
 

@@ -38,11 +38,18 @@ pub(super) struct CheckpointId(Option<u64>, Option<u64>, Option<SystemTime>);
 impl CheckpointId {
     fn new(status: &ServerStatus, files: &LogFiles) -> Self {
         Self(
-            status.checkpoint_index,
+            status.checkpoint_index.or(files.checkpoint_index),
             status.checkpoints_written,
             files.checkpoint_modified,
         )
     }
+}
+
+/// Returns how long to wait for a crash that precedes an event which is expected after `time`.
+pub(super) fn just_before(time: Duration) -> Duration {
+    time.mul_f64(LOG_FILL)
+        .saturating_sub(4 * POLL_INTERVAL)
+        .max(time / 2)
 }
 
 /// Waits until an event is almost due. `next` waits for the next one. Returns `None` if one takes longer than `limit`, or they
@@ -56,12 +63,7 @@ pub(super) async fn await_end<F: Future<Output = ()>>(
     timeout(limit, next()).await.ok()?;
     let (mut last, mut length) = (start.elapsed(), start.elapsed());
     for _ in 0..MAX_CYCLES {
-        let (start, age) = (
-            Instant::now(),
-            last.mul_f64(LOG_FILL)
-                .saturating_sub(4 * POLL_INTERVAL)
-                .max(last / 2),
-        );
+        let (start, age) = (Instant::now(), just_before(last));
         if timeout(age, next()).await.is_err() {
             return Some(EndOfCycle { age, length });
         }
@@ -126,6 +128,7 @@ impl Restarts {
                 let counts = [
                     status.checkpoint_index,
                     status.checkpoints_written,
+                    files.checkpoint_index,
                     files.log_entries,
                     files.log_bytes,
                 ];
@@ -178,7 +181,16 @@ impl Restarts {
 
     /// Waits until the leader has another checkpoint, or a shorter log.
     pub(super) async fn next_checkpoint(&self, system: &dyn System) {
-        let (mut first, mut longest) = (None, None);
+        self.checkpoint_after(system, None).await;
+    }
+
+    /// Like [`Self::next_checkpoint`], but returns at once if the leader's checkpoint is no longer `first`.
+    pub(super) async fn checkpoint_after(
+        &self,
+        system: &dyn System,
+        mut first: Option<CheckpointId>,
+    ) {
+        let mut longest = None;
         let mut previous = Duration::ZERO;
         loop {
             let start = Instant::now();

@@ -3,7 +3,7 @@
 
 use super::counter::Counter;
 use super::cycle::{EndOfCycle, await_longest_gap};
-use super::tail::{FilledLog, Tail, Writer};
+use super::tail::{Fill, FilledLog, Tail, Writer};
 use super::{POLL_INTERVAL, Restarts};
 use crate::exit::{Failure, Result};
 
@@ -50,7 +50,7 @@ pub enum Moment {
     BeforeCheckpoint(Duration),
     /// Just before a sync. It needs simulated disks.
     BeforeSync,
-    /// When writes at full speed have filled the log.
+    /// When writes at full speed have filled the log. If its checkpoint is slow, at the end of that.
     FullLog,
 }
 
@@ -136,8 +136,8 @@ impl Restarts {
         let counted = RefCell::new(Vec::new());
         let (mut log, mut end) = (None, None);
         let (mut syncs_before, mut counted_before) = (self.syncs(), 0);
+        let counter_rate = MAX_COUNTER_RATE.min(rate / 2.0);
         if moment != Moment::FullLog {
-            let counter_rate = MAX_COUNTER_RATE.min(rate / 2.0);
             let writes;
             (end, writes) = tokio::select! {
                 done = self.write_during(checked, rate - counter_rate, self.await_moment(checked, moment, &counted)) => done?,
@@ -148,16 +148,31 @@ impl Restarts {
                 moment = Moment::FullLog;
             }
         }
-        if moment == Moment::FullLog {
+        let mut overrun = writer.overrun();
+        if moment != Moment::FullLog || writer.rehearsable_interval().await.is_none() {
+            overrun = None;
+        }
+        if let Some(overrun) = overrun.filter(|overrun| overrun.has_ended) {
+            let counted_earlier = counted.borrow().len();
+            let (filled, writes) = tokio::select! {
+                done = self.write_during(checked, rate - counter_rate, writer.await_end_of_overrun(overrun)) => done?,
+                Err(failure) = self.count(checked, Some(counter_rate), usize::MAX, &counted) => return Err(failure),
+            };
+            writer.add_written(writes + (counted.borrow().len() - counted_earlier) as u64);
+            log = Some(filled?);
+        } else if moment == Moment::FullLog {
             let interval = writer
                 .interval(checked.spec.prefill.0)
                 .unwrap_or(f64::INFINITY);
             let last_writes = FINAL_WRITES.0.min(FINAL_WRITES.1 * interval).ceil() as u64;
-            log = Some(
-                self.with_peaks(checked.system.as_ref(), writer.fill_log(last_writes))
-                    .await?
-                    .0,
-            );
+            log = Some(match overrun {
+                Some(overdue) => writer.fill_overdue_log(overdue).await?,
+                None => {
+                    self.with_peaks(checked.system.as_ref(), writer.fill_log(last_writes))
+                        .await?
+                        .0
+                }
+            });
             syncs_before = self.syncs();
             counted_before = counted.borrow().len();
             let counting = timeout(
@@ -171,7 +186,7 @@ impl Restarts {
             if let Some(log) = &mut log
                 && writer.has_left_cycle().await
             {
-                log.fill = Some(0.0);
+                log.fill = Fill::Share(0.0);
             }
         }
         let at = Instant::now();
@@ -183,10 +198,16 @@ impl Restarts {
         if let Moment::BeforeCheckpoint(cycle) = moment {
             // If no end of a cycle was found, it is unknown how full the log is.
             let writes = rate * end.map_or(cycle / 2, |end| end.age).as_secs_f64();
+            // The log also has the writes that came during the previous checkpoint.
+            let earlier = writer.overrun().map_or(0, |overrun| overrun.writes);
             log = Some(FilledLog {
-                writes,
+                writes: writes + earlier as f64,
                 bytes: None,
-                fill: end.is_none().then_some(0.5),
+                fill: if end.is_some() {
+                    Fill::EndOfCycle
+                } else {
+                    Fill::Share(0.5)
+                },
                 is_observed: false,
             });
         }

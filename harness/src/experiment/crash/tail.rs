@@ -4,6 +4,7 @@
 //! ones happened.
 
 use super::cycle::CheckpointId;
+use super::rehearsal::Overrun;
 use super::{Restarts, nominal_time, overwrites};
 use crate::exit::Result;
 use crate::experiment::crash::intervals::{LOG_FILL, is_time, target_log, writes_per_unit};
@@ -23,7 +24,7 @@ use workloads::seed::derive;
 /// Interval at which the progress of a load is shown.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 /// A log is long enough at this share of its target.
-const MIN_FILL: f64 = 0.9;
+pub(super) const MIN_FILL: f64 = 0.9;
 /// If the planned writes have filled this share of an interval, it is worth the time to fill all of it.
 const REACHABLE_FILL: f64 = 0.5;
 /// A log beyond this multiple of its interval grew while a checkpoint raced with the load at full speed.
@@ -39,7 +40,7 @@ const MIN_FULL_SPEED_WRITES: u64 = 2_000;
 /// Further attempts aim below the longest log so far, because the store evidently does not keep to its interval.
 const FULL_LENGTH_ATTEMPTS: u32 = 2;
 /// Interval between measurements of a log that is being filled.
-const LOG_SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
+pub(super) const LOG_SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
 /// Less frequent maintenance tasks are skipped in a tail, because they would only affect the variants with long
 /// intervals.
 pub const MAX_MAINTENANCE_PERIOD: Duration = Duration::from_secs(30);
@@ -75,16 +76,29 @@ pub(super) struct Load {
 pub struct FilledLog {
     pub writes: f64,
     pub bytes: Option<u64>,
-    /// Its length as a share of the interval. It is `None` if the crash was seen to come at the end of a cycle.
-    pub fill: Option<f64>,
+    pub fill: Fill,
     /// Whether the store has revealed the length. Otherwise it follows from the writes.
     pub is_observed: bool,
+}
+
+/// How a log compares with the longest that its store has.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Fill {
+    /// The crash was seen to come at the end of a cycle.
+    EndOfCycle,
+    Share(f64),
+    /// No checkpoint came when it was due, or the checkpoints were too irregular to crash at the end of one.
+    Unknown,
 }
 
 impl FilledLog {
     /// Returns whether a checkpoint was about to complete.
     pub fn is_full(self) -> bool {
-        self.fill.is_none_or(|fill| fill >= MIN_FILL * LOG_FILL)
+        match self.fill {
+            Fill::EndOfCycle => true,
+            Fill::Share(share) => share >= MIN_FILL * LOG_FILL,
+            Fill::Unknown => false,
+        }
     }
 }
 
@@ -98,6 +112,9 @@ pub struct Writer<'a> {
     written: Cell<u64>,
     /// For a store that hides its log: a checkpoint, and the number of writes that it certainly holds.
     cycle_start: Cell<Option<(CheckpointId, u64)>>,
+    /// The longest overrun that has been seen with these settings, and the last one of this cluster.
+    expected_overrun: Cell<Option<Overrun>>,
+    pub(super) last_overrun: Cell<Option<Overrun>>,
 }
 
 impl<'a> Writer<'a> {
@@ -115,7 +132,21 @@ impl<'a> Writer<'a> {
             maintenance,
             written: Cell::new(0),
             cycle_start: Cell::new(None),
+            expected_overrun: Cell::new(None),
+            last_overrun: Cell::new(None),
         }
+    }
+
+    pub fn expect_overrun(&self, overrun: Option<Overrun>) {
+        self.expected_overrun.set(overrun);
+    }
+
+    /// Returns how far the log grows beyond its interval, if that is enough to matter.
+    pub fn overrun(&self) -> Option<Overrun> {
+        let interval = self.interval(self.checked.spec.prefill.0)?;
+        self.expected_overrun
+            .get()
+            .filter(|overrun| overrun.matters_to(interval))
     }
 
     pub(super) fn written(&self) -> u64 {
@@ -223,10 +254,15 @@ impl<'a> Writer<'a> {
             {
                 // A store that checkpoints early never has a longer log than the one that was reached.
                 let is_early = attempt >= FULL_LENGTH_ATTEMPTS && length >= MIN_FILL * target;
-                let fill = if is_early && interval <= Some(longest / LOG_FILL) {
-                    None
+                let is_overdue = !is_time(setting.unit)
+                    && interval.is_some_and(|interval| length > MAX_FILL * interval);
+                let fill = if is_overdue {
+                    Fill::Unknown
+                } else if is_early && interval <= Some(longest / LOG_FILL) {
+                    Fill::EndOfCycle
                 } else {
-                    Some(length / interval.unwrap_or(f64::INFINITY))
+                    let overrun = self.overrun().map_or(0, |overrun| overrun.writes);
+                    Fill::Share(length / (interval.unwrap_or(f64::INFINITY) + overrun as f64))
                 };
                 return Ok(FilledLog {
                     writes: length,

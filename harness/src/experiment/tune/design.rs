@@ -15,5 +15,8 @@ pub(super) const MAX_CHECK_STATE_BYTES: u64 = 4 << 20;
 pub(super) const WATCHED_SHARE: f64 = 0.25;
 /// Average number of cycles until the end of one is found by watching.
 pub(super) const CYCLES_TO_ALIGN: f64 = 2.5;
+/// Share of a crash trial's time in which the store completes checkpoint cycles before its crash. The first round has none, and each
+/// further one this much more.
+pub(super) const AGEING_SHARE: f64 = 0.12;
 /// The load stays below this share of the store's throughput, so that all variants can sustain it.
 const HEADROOM: f64 = 0.8;

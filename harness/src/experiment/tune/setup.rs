@@ -150,6 +150,9 @@ pub fn begin(
     if targets.rpo_s.is_some() && !faults.contains(&Fault::PowerLoss) {
         faults.push(Fault::PowerLoss);
     }
+    if targets.catch_up_s.is_some() && faults.iter().all(|fault| fault.takes_service()) {
+        faults.push(Fault::Lag);
+    }
     for fault in &faults {
         match why_unavailable(*fault, checked, binary.clone(), &environment) {
             None => plan.faults.push(*fault),
@@ -166,6 +169,13 @@ pub fn begin(
             Some(why) => return Err(Failure::usage(format!("--after {fault}: {why}"))),
         }
     }
+    if targets.catch_up_s.is_some() && plan.faults.iter().all(|fault| fault.takes_service()) {
+        let why = why_unavailable(Fault::Lag, checked, binary, &environment).unwrap_or_default();
+        return Err(Failure::usage(format!(
+            "--catch-up: no follower can be left behind: {why}"
+        )));
+    }
+    experiment.judge(targets, &plan.faults);
     Ok((experiment, plan))
 }
 

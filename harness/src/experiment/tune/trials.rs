@@ -1,8 +1,9 @@
 //! Plans a tuning after a pilot, and measures the cells of its experiment.
 //!
-//! [`states`] and [`empty`] prepare the crash trials, [`crashes`] carries them out, and [`loss`] finds the worst moment. [`runs`] has
+//! [`states`] and [`empty`] prepare the crash trials, [`ageing`] and [`crashes`] carry them out, and [`loss`] finds the worst moment. [`runs`] has
 //! the cells that need a checked cluster.
 
+mod ageing;
 mod crashes;
 mod empty;
 mod loss;
@@ -25,6 +26,7 @@ use results::experiment::{
     BASELINE, Experiment, Method, Outcome, PREPARATION, STATE_SIZE, Store, Summary, Targets, Trial,
     TunePlan,
 };
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -64,6 +66,7 @@ pub(super) async fn run(
         restarts: None,
         bases: BTreeSet::new(),
         is_worst_before_sync: false,
+        overruns: RefCell::default(),
     };
     let ran = trials.run(experiment, start).await;
     let closed = trials.close().await;
@@ -97,6 +100,7 @@ struct Trials<'a> {
     bases: BTreeSet<u64>,
     /// Whether the store has been seen to lose most just before a sync.
     is_worst_before_sync: bool,
+    overruns: RefCell<ageing::Overruns>,
 }
 
 impl Measure for Trials<'_> {

@@ -5,7 +5,8 @@
 //! never favours a variant.
 
 use super::estimate::{Estimate, MIN_SAMPLES};
-use super::summary::{Row, TargetResult};
+use super::summary::Row;
+use super::targets::TargetResult;
 use crate::records::experiment::{Experiment, Metric};
 use crate::records::measurement::TargetStatus;
 use itertools::Itertools;
@@ -22,7 +23,7 @@ const RUNNING_COSTS: [Metric; 5] = [
 /// A recovery or a loss that has no target may grow by this factor for a lower cost.
 const MAX_SLOWDOWN: f64 = 1.1;
 /// The axis does not matter to a recovery whose medians are within this factor of each other.
-const MAX_FLAT_RATIO: f64 = 1.3;
+pub(super) const MAX_FLAT_RATIO: f64 = 1.3;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
@@ -150,10 +151,9 @@ fn largest_saving(acceptable: &[&Row], current: &Row) -> Option<(usize, Metric)>
         .map(|(variant, metric, _)| (variant, metric))
 }
 
-/// Returns whether a variant is undecided only because its times are too close to the RTO.
+/// Returns whether a variant is undecided only because its times are too close to their targets.
 fn is_borderline(row: &Row) -> bool {
-    let is_noise =
-        |target: &TargetResult| target.metric == Metric::Rto && target.reading.is_measured();
+    let is_noise = |target: &TargetResult| target.fault.is_some() && target.reading.is_measured();
     row.status == TargetStatus::Undecided
         && row
             .targets
@@ -182,6 +182,7 @@ impl<'a> Advisor<'a> {
             .experiment
             .judged
             .iter()
+            .filter(|fault| !row.meets_target_after(**fault))
             .filter_map(|fault| row.fault(*fault));
         results.any(|result| result.recovery.samples.len() < MIN_SAMPLES as usize)
     }

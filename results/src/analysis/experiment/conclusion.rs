@@ -6,6 +6,7 @@
 use super::advice::{self, Advice};
 use super::estimate::relative_half_width;
 use super::standings::Standings;
+use super::summary::Row;
 use crate::amounts::{count, pluralize};
 use crate::records::conclusion::{Conclusion, Outcome, Subject};
 use crate::records::experiment::{Cell, Check, Experiment, Fault, Method, Metric, Trial};
@@ -14,15 +15,21 @@ use itertools::Itertools;
 
 impl Experiment {
     /// Returns the conclusion of a tuning or a sweep.
-    pub(super) fn conclude_with_advice(&self, advice: &Advice) -> Conclusion {
+    pub(super) fn conclude_with_advice(&self, advice: &Advice, rows: &[Row]) -> Conclusion {
         let mut conclusion = self.conclude_cells();
         // The setting that meets the targets may be in a part that is missing.
         let lacks_part = self
             .omissions
             .iter()
             .any(|item| item.subject == Subject::Part);
+        let chosen = rows.iter().find(|row| Some(row.variant) == advice.chosen);
+        let is_only_likely = chosen.and_then(Row::distant_extension).is_some();
         let (outcome, reason) = match advice.outcome {
             advice::Outcome::NoTarget => return conclusion,
+            _ if is_only_likely => (
+                Outcome::NotJudged,
+                "the advice rests on a distant prediction",
+            ),
             advice::Outcome::Keep | advice::Outcome::Change => (Outcome::Passed, ""),
             advice::Outcome::NoSetting if !lacks_part => {
                 (Outcome::Missed, "no setting meets all targets")

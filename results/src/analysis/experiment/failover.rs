@@ -56,6 +56,19 @@ impl Trial {
             self.add(Metric::recovery_from(fault), time);
         }
         if Fault::FAILOVERS.contains(&fault) {
+            if let Some((time, rto)) = time.zip(summary.rto.as_ref()) {
+                // A failover may be too short to count as an outage.
+                let total_s = (rto.outage_ms / 1e3).max(time.value().unwrap_or_default());
+                let total = Measurement::Measured(total_s);
+                self.add(
+                    Metric::Downtime,
+                    if time.is_measured() {
+                        total
+                    } else {
+                        total.as_lower_bound()
+                    },
+                );
+            }
             self.timeline = time.and_then(|time| timeline(recorded, summary, time.value()?));
         }
         if fault.takes_service() && !ledgers.is_empty() {

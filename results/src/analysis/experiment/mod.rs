@@ -9,6 +9,7 @@
 //! For all of them, [`conclusion`] lists what was judged and what was not.
 
 mod advice;
+mod ageing;
 mod backups;
 mod conclusion;
 mod correctness;
@@ -26,6 +27,7 @@ mod stored;
 mod summary;
 #[cfg(test)]
 pub(crate) mod synthetic;
+mod targets;
 #[cfg(test)]
 mod tests;
 
@@ -38,4 +40,5 @@ pub(crate) use layout::{BACKUP_INTERVAL, rank};
 pub use observation::{Cost, Observation, ObservedRecovery};
 pub use prediction::Fit;
 pub use standings::{CheckCounts, Standing, Standings, StandingsRow};
-pub use summary::{COSTS, FaultResult, Row, Summary, TargetResult};
+pub use summary::{COSTS, FaultResult, Row, Summary};
+pub use targets::{Doubt, Recoveries, TargetResult};

@@ -10,12 +10,15 @@ use itertools::Itertools;
 use serde::Serialize;
 
 /// The rows of a report with all faults.
-const ROWS: [(Fault, Metric); 16] = {
+const ROWS: [(Fault, Metric); 19] = {
     use Fault::*;
     [
         (KillLeader, Metric::Rto),
         (PauseLeader, Metric::Rto),
         (Partition, Metric::Rto),
+        (KillLeader, Metric::Downtime),
+        (PauseLeader, Metric::Downtime),
+        (Partition, Metric::Downtime),
         (KillAll, Metric::Rto),
         (KillFollower, Metric::CatchUp),
         (Lag, Metric::CatchUp),
@@ -84,7 +87,15 @@ impl Standings {
             facts.any(|side| side.unavailable.contains_key(&fault))
                 || experiment.cells.iter().any(|cell| cell.fault == fault)
         };
-        let rows = Vec::from_iter(ROWS.into_iter().filter(|(fault, _)| was_requested(*fault)));
+        // A downtime comes with its failover, whose row says why there is none.
+        let has_downtime = experiment
+            .trials
+            .iter()
+            .any(|trial| trial.value(Metric::Downtime).is_some());
+        let is_shown = |(fault, metric): &(Fault, Metric)| {
+            was_requested(*fault) && (*metric != Metric::Downtime || has_downtime)
+        };
+        let rows = Vec::from_iter(ROWS.into_iter().filter(is_shown));
         let row = |&(fault, metric): &(Fault, Metric)| {
             let sides = Vec::from_iter(
                 sides

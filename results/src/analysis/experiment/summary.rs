@@ -5,6 +5,7 @@ use super::correctness::Correctness;
 use super::estimate::Estimate;
 use super::layout::rank;
 use super::prediction::Fit;
+use super::targets::TargetResult;
 use crate::analysis::statistics::median;
 use crate::records::conclusion::Conclusion;
 use crate::records::experiment::{
@@ -29,6 +30,8 @@ pub const COSTS: [Metric; 6] = [
 const MIN_FILL: f64 = 0.75;
 /// A log is predicted up to this multiple of the longest that was measured.
 const MAX_LOG_GROWTH: f64 = 30.0;
+/// A line that passes its test can still hide a quadratic term. Beyond this multiple, it only makes a target likely.
+const MAX_RELIABLE_EXTENSION: f64 = 2.0;
 
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Summary {
@@ -67,18 +70,12 @@ pub struct FaultResult {
     /// The lines by which it was predicted, or that have failed their test.
     pub log_fit: Option<Fit>,
     pub state_fit: Option<Fit>,
+    /// For a prediction: the log and the state that it is for, as a multiple of those that were measured.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub extension: Option<f64>,
     /// The medians of its other metrics.
     pub details: BTreeMap<Metric, f64>,
     pub correctness: Option<Correctness>,
-}
-
-/// One target, checked for one variant. An RTO has one for each judged fault.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct TargetResult {
-    pub metric: Metric,
-    pub fault: Option<Fault>,
-    pub reading: Measurement,
-    pub status: TargetStatus,
 }
 
 impl Summary {
@@ -110,7 +107,7 @@ impl Summary {
             .unique_by(|check| &check.run);
         let advice = Advice::new(experiment, &rows);
         Self {
-            conclusion: experiment.conclude_with_advice(&advice),
+            conclusion: experiment.conclude_with_advice(&advice, &rows),
             advice,
             violations: violations.cloned().collect(),
             rows,
@@ -144,6 +141,27 @@ impl Row {
 
     pub(crate) fn has_undecided_check(&self) -> bool {
         self.worst_check().is_some_and(Check::is_undecided)
+    }
+
+    /// Returns whether the time after a fault has targets, and meets them.
+    pub fn meets_target_after(&self, fault: Fault) -> bool {
+        let targets = self
+            .targets
+            .iter()
+            .filter(|target| target.fault == Some(fault));
+        targets.map(|target| target.status).max() == Some(TargetStatus::Met)
+    }
+
+    /// Returns how far its targets rest on a prediction, if that is too far to rely on.
+    pub fn distant_extension(&self) -> Option<f64> {
+        let judged = self
+            .targets
+            .iter()
+            .filter_map(|target| self.fault(target.fault?));
+        let farthest = judged
+            .filter_map(|result| result.extension)
+            .reduce(f64::max);
+        farthest.filter(|extension| *extension > MAX_RELIABLE_EXTENSION)
     }
 
     pub fn has_violation(&self) -> bool {
@@ -192,13 +210,13 @@ impl Experiment {
         trial.samples.iter().map(applied).collect()
     }
 
-    fn cells_of(&self, variant: usize) -> impl Iterator<Item = &Cell> + Clone {
+    pub(super) fn cells_of(&self, variant: usize) -> impl Iterator<Item = &Cell> + Clone {
         self.cells
             .iter()
             .filter(move |cell| cell.variant == variant)
     }
 
-    fn readings<'a>(
+    pub(super) fn readings<'a>(
         &self,
         cells: impl Iterator<Item = &'a Cell>,
         metric: Metric,
@@ -246,41 +264,6 @@ impl Experiment {
         row
     }
 
-    fn check_targets(&self, row: &Row) -> Vec<TargetResult> {
-        let (mut results, missing) = (Vec::new(), Estimate::default());
-        for (metric, limit) in self.targets.limits() {
-            let judged = row
-                .faults
-                .iter()
-                .filter(|result| self.judged.contains(&result.fault));
-            let mut estimates = match metric {
-                Metric::Rto => {
-                    Vec::from_iter(judged.map(|result| (Some(result.fault), &result.recovery)))
-                }
-                Metric::Rpo => vec![(None, &row.rpo)],
-                cost => vec![(None, &row.costs[&cost])],
-            };
-            if estimates.is_empty() {
-                estimates.push((None, &missing));
-            }
-            for (fault, estimate) in estimates {
-                let (mut reading, mut status) = (estimate.reading, estimate.against(limit));
-                // Of the recoveries, only a restart depends on how the disk is read.
-                if self.understated.contains(&metric) && fault.is_none_or(Fault::hits_all) {
-                    reading = reading.as_lower_bound();
-                    status = status.max(TargetStatus::Undecided);
-                }
-                results.push(TargetResult {
-                    metric,
-                    fault,
-                    reading,
-                    status,
-                });
-            }
-        }
-        results
-    }
-
     fn rpo(&self, variant: usize) -> Estimate {
         let own = self.readings(self.cells_of(variant), Metric::Rpo);
         let durability = self.variants[variant].durability;
@@ -320,6 +303,7 @@ impl Experiment {
             recovery: Estimate::recovery(self.readings(cells, metric)),
             log_fit: None,
             state_fit: None,
+            extension: None,
             details: values
                 .into_iter()
                 .filter_map(|(metric, values)| Some((metric, median(&values)?)))
@@ -400,6 +384,8 @@ impl Experiment {
                 .state_fit?
                 .extend(&estimate, (self.state_bytes - cell.state_bytes) as f64)?;
         }
+        let state_growth = self.state_bytes as f64 / cell.state_bytes.max(1) as f64;
+        result.extension = Some(state_growth.max(1.0).max(fill.recip()));
         Some(estimate)
     }
 

@@ -1,8 +1,10 @@
-use super::synthetic::{INTERVALS, check, restart_s, tuning, valid_run};
+use super::synthetic::{INTERVALS, check, checked_tuning, restart_s, tuning, valid_run};
 use super::*;
 use crate::analysis::statistics::random::Random;
-use crate::records::experiment::{Experiment, Fault, Interval, Metric, Trial};
+use crate::records::conclusion::Status;
+use crate::records::experiment::{Cell, Experiment, Fault, Interval, Method, Metric, Trial};
 use crate::records::measurement::Measurement::{self, AtLeast, Measured, Predicted};
+use crate::records::measurement::MissingReason;
 use crate::records::measurement::TargetStatus::{Met, Missed, Undecided};
 use checker::Validity;
 
@@ -247,6 +249,101 @@ fn a_short_log_is_extended_only_by_a_line_that_passes_its_test() {
                 (false, AtLeast(2.5), Undecided)
             ),
         }
+    }
+}
+
+#[test]
+fn an_advice_that_rests_on_a_distant_prediction_is_not_judged() {
+    for (fill, status) in [(0.6, Status::Valid), (0.4, Status::Unknown)] {
+        let mut experiment = tuning(Some(5.0));
+        experiment.change(4, Metric::Log, |_| Measured(1e5 * fill));
+        experiment.change(4, Metric::LogFill, |_| Measured(fill));
+        experiment.change(4, Metric::Rto, |_| Measured(restart_s(1e5 * fill)));
+        // The test of the line needs a point that is well below the largest.
+        experiment.forget(3);
+        experiment.cells.retain(|cell| cell.variant != 3);
+        assert_eq!(advice(&experiment), (Outcome::Change, "every=100000"));
+        assert_eq!(
+            Summary::new(&experiment).conclusion.status(),
+            status,
+            "{fill}"
+        );
+    }
+}
+
+#[test]
+fn a_log_that_no_checkpoint_has_ended_meets_no_target() {
+    let mut experiment = tuning(Some(5.0));
+    experiment.change(2, Metric::LogFill, |_| {
+        Measurement::Missing(MissingReason::NoCheckpoint)
+    });
+    assert_eq!(Summary::new(&experiment).rows[2].status, Undecided);
+    assert_eq!(advice(&experiment).0, Outcome::Unsure);
+}
+
+#[test]
+fn a_slow_recovery_in_a_checked_run_leaves_its_setting_undecided() {
+    for (seconds, expected) in [(0.8, Met), (8.8, Undecided)] {
+        let mut experiment = checked_tuning(Some(0.9));
+        let is_check = |cell: &&Cell| cell.variant == 2 && cell.method == Method::Check;
+        let cell = experiment.cells.iter().find(is_check).unwrap().number;
+        let trial = experiment
+            .trials
+            .iter_mut()
+            .find(|trial| trial.cell == cell);
+        trial.unwrap().add(Metric::CheckedRto, Measured(seconds));
+        let statuses = Vec::from_iter(Summary::new(&experiment).rows.iter().map(|row| row.status));
+        assert_eq!(statuses[..3], [Met, Met, expected]);
+    }
+}
+
+#[test]
+fn a_long_interval_that_had_no_time_to_age_inherits_what_a_short_one_has_shown() {
+    for (added_s, expected) in [(0.0, Met), (0.5, Undecided)] {
+        let mut experiment = tuning(Some(5.0));
+        let is_restart = |cell: &&Cell| cell.variant == 0 && cell.fault == Fault::KillAll;
+        let cell = experiment.cells.iter().find(is_restart).unwrap().number;
+        let trials = experiment
+            .trials
+            .iter_mut()
+            .filter(|trial| trial.cell == cell);
+        for (trial, age) in trials.zip([0.0, 19.0, 31.0]) {
+            trial.samples.retain(|sample| sample.metric != Metric::Rto);
+            trial.add(Metric::Age, Measured(age));
+            trial.add(Metric::Rto, Measured(0.5 + added_s * (age % 20.0)));
+        }
+        assert_eq!(Summary::new(&experiment).rows[2].status, expected);
+    }
+}
+
+#[test]
+fn a_slow_failover_with_one_interval_counts_for_all_if_the_interval_does_not_matter() {
+    for (slow_s, expected) in [(1.3, Met), (6.3, Undecided)] {
+        let mut experiment = tuning(Some(3.0));
+        for variant in 0..5 {
+            experiment.plant(variant, Fault::Partition, &[(Metric::Rto, 1.3)]);
+        }
+        experiment.trials.last_mut().unwrap().samples[0].reading = Measured(slow_s);
+        experiment.judge(experiment.targets, &[Fault::Partition, Fault::Lag]);
+        assert_eq!(experiment.judged, [Fault::KillAll, Fault::Partition]);
+        let row = &Summary::new(&experiment).rows[2];
+        assert_eq!(row.status, expected);
+        assert_eq!(row.targets[1].recoveries.map(|counts| counts.all), Some(15));
+    }
+}
+
+#[test]
+fn a_catch_up_is_judged_by_its_own_target_or_else_by_the_rto() {
+    for (catch_up_s, expected) in [(None, Missed), (Some(10.0), Met), (Some(5.0), Missed)] {
+        let mut experiment = tuning(Some(3.0));
+        experiment.plant(2, Fault::Lag, &[(Metric::CatchUp, 7.0)]);
+        experiment.judged.push(Fault::Lag);
+        experiment.targets.catch_up_s = catch_up_s;
+        assert_eq!(
+            Summary::new(&experiment).rows[2].status,
+            expected,
+            "{catch_up_s:?}"
+        );
     }
 }
 

@@ -47,7 +47,7 @@ impl Fault {
     }
 
     /// Returns whether clients lose service until a failover or a restart.
-    pub(crate) fn takes_service(self) -> bool {
+    pub fn takes_service(self) -> bool {
         self.hits_all() || Self::FAILOVERS.contains(&self)
     }
 

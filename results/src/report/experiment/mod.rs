@@ -26,10 +26,11 @@ use crate::report::document::{
 use itertools::Itertools;
 use maud::PreEscaped;
 
-const METHOD: &str = "Each round measures every variant once, in random order. A crash trial clones the state, measures the costs over whole \
-    checkpoint cycles, writes until a checkpoint is almost due, crashes, and restarts with a cold page cache. In a run, the faults hit a \
-    cluster whose clients are checked. A recovery ends with the first acknowledged write, and a catch-up when the follower has applied \
-    what it missed. The 95th percentile is the time that one more recovery stays within with 95 % confidence, or that of the samples if \
+const METHOD: &str = "Each round measures every variant once, in random order. A crash trial clones the state, takes it through a number of \
+    checkpoints that differs between the rounds, crashes just before the next one completes, and restarts with a cold page cache. It then \
+    measures the costs over whole checkpoint cycles. In a run, the faults hit a cluster whose clients are checked. A recovery ends with the \
+    first acknowledged write, and a catch-up when the follower stays in step under load. \
+    The 95th percentile is the time that one more recovery stays within with 95 % confidence, or that of the samples if \
     it is longer. With fewer than three samples, a time must meet its target by a factor of two.";
 
 /// An experiment with its summary.
@@ -55,6 +56,7 @@ impl<'a> Report<'a> {
             (Status::Missed, _) => "no setting",
             (Status::Unknown, Outcome::Unsure) => "unsure",
             (Status::Unknown, Outcome::NoTarget) => "incomplete",
+            (Status::Unknown, _) if self.confirmation().is_some() => "likely",
             (Status::Unknown, _) => "provisional",
             (Status::Valid, Outcome::Keep) => "keep",
             (Status::Valid, Outcome::Change) => "change",

@@ -2,11 +2,26 @@
 
 use super::{Report, first_line};
 use crate::amounts::{count, listed, pluralize};
-use crate::analysis::experiment::{MIN_SAMPLES, Outcome, Row, TargetResult};
+use crate::analysis::experiment::{Doubt, MIN_SAMPLES, Outcome, Row, TargetResult};
 use crate::records::conclusion::Status;
 use crate::records::experiment::{Fault, Metric};
 use crate::records::measurement::{Measurement, MissingReason, TargetStatus};
 use itertools::Itertools;
+
+/// Equal restart times show that the replay is quick only if the logs differed by this factor.
+const MIN_LOG_RATIO: f64 = 2.5;
+
+/// Says on how many recoveries the targets of a variant rest, as in ` in 12 of 12 recoveries`.
+fn recoveries_within(row: &Row) -> String {
+    let counts = row.targets.iter().filter_map(|target| target.recoveries);
+    match counts.fold((0, 0), |(within, all), counts| {
+        (within + counts.within, all + counts.all)
+    }) {
+        (_, 0) => String::new(),
+        (within, 1) => format!(" in {within} of 1 recovery"),
+        (within, all) => format!(" in {within} of {all} recoveries"),
+    }
+}
 
 impl Report<'_> {
     /// Returns the answer, followed by what was not judged and what was tolerated.
@@ -15,7 +30,9 @@ impl Report<'_> {
         // Any other answer gives its own reason.
         let is_provisional = conclusion.status() == Status::Unknown
             && self.summary.advice.outcome != Outcome::Unsure;
-        let qualifications = if is_provisional {
+        let qualifications = if let Some(confirmation) = self.confirmation() {
+            vec![confirmation]
+        } else if is_provisional {
             first_line::qualifications(conclusion)
         } else {
             Vec::from_iter(first_line::tolerated(conclusion))
@@ -23,6 +40,21 @@ impl Report<'_> {
         std::iter::once(self.answer())
             .chain(qualifications)
             .join(" ")
+    }
+
+    /// Says how to confirm an advice that rests on a distant prediction.
+    pub(super) fn confirmation(&self) -> Option<String> {
+        let row = self.summary.row(self.summary.advice.chosen?)?;
+        let extension = row
+            .distant_extension()
+            .filter(|_| self.summary.violations.is_empty())?;
+        let axis = &self.experiment.axis;
+        let value = text::shell::quoted(self.variant(row).settings.get(axis)?);
+        let minutes = (extension * self.experiment.budget_s? / 60.0).ceil();
+        Some(format!(
+            "That is only likely, because it is predicted from a log or a state that was {extension:.1} times smaller. To confirm it, \
+             repeat the tuning with `--vary {axis} --values {value} --for {minutes}m`."
+        ))
     }
 
     /// Returns the answer in one sentence.
@@ -38,8 +70,9 @@ impl Report<'_> {
         match (advice.outcome, chosen, self.targets()) {
             (Outcome::Keep, Some(row), Some(targets)) => {
                 format!(
-                    "Keep {}: it meets {targets}{}, and nothing is clearly cheaper{}.",
+                    "Keep {}: it meets {targets}{}{}, and nothing is clearly cheaper{}.",
                     row.name,
+                    recoveries_within(row),
                     self.others_that_meet(row),
                     if advice.alternative.is_some() {
                         " without being worse in another way"
@@ -54,7 +87,11 @@ impl Report<'_> {
             ),
             (Outcome::Change, Some(row), targets) => {
                 let meets = targets.map_or("it recovers as fast".into(), |targets| {
-                    format!("it meets {targets}{}", self.others_that_meet(row))
+                    format!(
+                        "it meets {targets}{}{}",
+                        recoveries_within(row),
+                        self.others_that_meet(row)
+                    )
                 });
                 format!("Use {}: {meets}{}.", row.name, self.reason_for_change(row))
             }
@@ -233,10 +270,21 @@ impl Report<'_> {
                 }
                 reading => reading.format(|value| target.metric.format(value)),
             };
+            match target.doubt {
+                Some(Doubt::CheckedRun) => {
+                    return format!("{subject} took {value} in a checked run");
+                }
+                Some(Doubt::Ageing) => {
+                    return format!(
+                        "{subject} can take {value}, and restarts get slower with each checkpoint"
+                    );
+                }
+                None => {}
+            }
             match (target.fault, target.status, target.reading) {
                 (Some(_), TargetStatus::Undecided, Measurement::Measured(_)) => {
                     format!(
-                        "{subject} can take {value}, which is too close to the RTO for so few samples"
+                        "{subject} can take {value}, which is too close to its target for so few samples"
                     )
                 }
                 // The table has the median, and this is the 95th percentile.
@@ -263,6 +311,7 @@ impl Report<'_> {
             .or(self.current());
         let mut remarks = Vec::from_iter(self.flat_recovery());
         remarks.extend(subject.into_iter().flat_map(|row| self.slower_faults(row)));
+        remarks.extend(self.overdue_checkpoints());
         remarks.extend(self.alternative());
         remarks.extend(self.no_loss());
         remarks.extend(self.predictions());
@@ -308,7 +357,19 @@ impl Report<'_> {
             .find_map(|result| result.details.get(&Metric::Election).copied())
             .filter(|seconds| *seconds > 0.0);
         let time = |seconds| Metric::Rto.format(seconds);
+        let logs = results
+            .iter()
+            .filter_map(|result| result.details.get(&Metric::Log).copied());
+        let similar_logs = logs
+            .minmax()
+            .into_option()
+            .filter(|(shortest, longest)| *longest < MIN_LOG_RATIO * shortest);
         let cause = match (fault.hits_all(), election) {
+            (true, _) if let Some((shortest, longest)) = similar_logs => format!(
+                "It hardly changes the log, which has {} to {} writes at the crash.",
+                count(shortest as u64),
+                count(longest as u64)
+            ),
             (true, Some(election)) => format!("Starting a server and loading its state take {}, and the election adds {}.", time(min - election), time(election)),
             (true, None) => "That time goes into starting the servers and loading their state, not into replaying the log.".into(),
             (false, _) if fault.takes_service() => "The timeouts of the failover decide that time.".into(),
@@ -331,12 +392,39 @@ impl Report<'_> {
             .faults
             .iter()
             .filter(|result| !self.experiment.judged.contains(&result.fault));
-        let slower = others.filter(|result| result.recovery.median.value() > Some(limit));
-        let remark = slower.map(|result| {
-            let (fault, time) = (result.fault, result.recovery.median.format(|seconds| Metric::Rto.format(seconds)));
-            format!("With {}, the recovery from {fault} takes {time}, which exceeds the RTO. To judge it too, list it with --after.", row.name)
+        let remark = others.filter_map(|result| {
+            let slowest = result.recovery.samples.iter().filter_map(|sample| sample.value()).reduce(f64::max);
+            let (fault, time) = (result.fault, Metric::Rto.format(slowest.filter(|seconds| *seconds > limit)?));
+            let flag = if fault.takes_service() { "--rto" } else { "--catch-up" };
+            Some(format!("With {}, a recovery from {fault} took {time}, which exceeds the RTO. To judge it too, resume with {flag}.", row.name))
         });
         remark.collect()
+    }
+
+    /// Says what was seen of the variants whose checkpoints did not come when they were due.
+    fn overdue_checkpoints(&self) -> Vec<String> {
+        let experiment = self.experiment;
+        let is_overdue = |fill| fill == Measurement::Missing(MissingReason::NoCheckpoint);
+        let trials = experiment
+            .trials
+            .iter()
+            .filter(|trial| trial.readings(Metric::LogFill).any(is_overdue));
+        let logs = trials.filter_map(|trial| {
+            Some((
+                experiment.cell(trial.cell)?.variant,
+                trial.value(Metric::Log)?,
+            ))
+        });
+        let remark = |(variant, log): (usize, f64)| {
+            format!(
+                "With {}, no checkpoint completed when it was due, and the log grew to {} writes. Its restart times are lower bounds.",
+                experiment.variants[variant].name,
+                count(log as u64)
+            )
+        };
+        logs.unique_by(|(variant, _)| *variant)
+            .map(remark)
+            .collect()
     }
 
     fn no_loss(&self) -> Option<String> {

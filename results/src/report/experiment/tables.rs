@@ -10,8 +10,9 @@ use itertools::Itertools;
 
 const LEGEND: &str = "Recovery times are medians. ≥ marks a lower bound, ~ a prediction, and a dash what was not measured.";
 /// What is known about a restart besides its time.
-const DETAILS: [Metric; 7] = [
+const DETAILS: [Metric; 8] = [
     Metric::WarmRto,
+    Metric::CheckedRto,
     Metric::Election,
     Metric::RestartCpu,
     Metric::RestartReads,

@@ -17,7 +17,7 @@ fn the_first_screen_has_one_sentence_the_line_and_a_row_for_each_interval() {
     assert_eq!(
         lines[..2],
         [
-            "CHANGE: Use every=30000: it meets RTO 1.50 s (acceptable: 1,000 to 30,000), and improves on the current 10,000 in bytes per write from 3.9 KiB to 2.0 KiB.",
+            "CHANGE: Use every=30000: it meets RTO 1.50 s in 3 of 3 recoveries (acceptable: 1,000 to 30,000), and improves on the current 10,000 in bytes per write from 3.9 KiB to 2.0 KiB.",
             "--every=30000"
         ]
     );
@@ -53,7 +53,7 @@ fn a_fault_that_is_not_judged_is_mentioned_if_it_takes_longer_than_the_rto() {
     let text = terminal(&experiment);
     assert!(
         text.starts_with("KEEP")
-            && text.contains("the recovery from lag takes 3.00 s, which exceeds the RTO"),
+            && text.contains("a recovery from lag took 3.03 s, which exceeds the RTO"),
         "{text}"
     );
 }

@@ -1,7 +1,7 @@
 //! Estimates what the cells of a plan cost, from the speeds that the pilot has measured, and describes the plan to the user.
 
 use super::planner::{Layout, Planner};
-use super::{CYCLES_TO_ALIGN, WATCHED_SHARE};
+use super::{AGEING_SHARE, CYCLES_TO_ALIGN, WATCHED_SHARE};
 use crate::experiment::crash::intervals::ENTRY_BYTES;
 use crate::experiment::crash::intervals::{MAX_CYCLE_SHARE, PACED_SHARE, is_time, target_log};
 use crate::spec::Span;
@@ -114,11 +114,15 @@ impl Planner<'_> {
         let cycle_s = interval.map_or(f64::INFINITY, |writes| writes / design.writes_per_s);
         let is_watched = CYCLES_TO_ALIGN * cycle_s <= WATCHED_SHARE * trial_s
             || is_time(self.setting.unit) && interval <= Some(design.writes as f64);
-        let filling_s = if is_watched && cycle_s.is_finite() {
+        let mut filling_s = if is_watched && cycle_s.is_finite() {
             CYCLES_TO_ALIGN * cycle_s
         } else {
             log / capacity.speed.max_per_s
         };
+        if !is_time(self.setting.unit) && !self.experiment.is_quick {
+            // The three rounds have none, one and two shares for ageing.
+            filling_s += AGEING_SHARE * trial_s;
+        }
         let restart_s = |bytes: f64| {
             let throttled_s = self
                 .plan

@@ -10,16 +10,16 @@ use crate::exit::{Failure, Result};
 use crate::experiment::crash::intervals::is_time;
 use crate::experiment::crash::page_cache::PageCache;
 use crate::experiment::crash::{
-    Absence, Crash, Crashed, FilledLog, Loss, Moment, Tail, Writer, state_timeout,
+    Absence, Crash, Crashed, Fill, FilledLog, Loss, Moment, Tail, Writer, state_timeout,
 };
 use crate::experiment::queue::Task;
 use crate::experiment::tune::design::{CYCLES_TO_ALIGN, WATCHED_SHARE};
 use crate::experiment::{blame_store, queue};
 use crate::run::prepare::ValidatedTest;
 use itertools::Itertools;
-use results::Measurement;
 use results::amounts::duration;
 use results::experiment::{Experiment, Fault, Method, Metric, Trial};
+use results::{Measurement, MissingReason};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -34,7 +34,8 @@ pub(super) struct CrashTrial<'a> {
     pub trials: &'a Trials<'a>,
     pub checked: &'a ValidatedTest,
     pub tail: &'a Tail<'a>,
-    round: u32,
+    pub variant: usize,
+    pub round: u32,
     /// The election that is added to the restarts of a single server, in seconds.
     election_s: Option<f64>,
 }
@@ -97,6 +98,7 @@ impl Trials<'_> {
             trials: self,
             checked: &checked,
             tail: &tail,
+            variant,
             round,
             election_s,
         };
@@ -155,6 +157,7 @@ impl CrashTrial<'_> {
             .await?;
         let mut was_full = false;
         if has_crash {
+            let age = self.age(&writer).await?;
             let moment = self.moment(&writer).await;
             let crashed = restarts
                 .crash(&writer, crash, moment, !is_time(self.tail.setting.unit))
@@ -163,6 +166,12 @@ impl CrashTrial<'_> {
             was_full = crashed.log.is_some_and(FilledLog::is_full);
             search.add((crash, crashed.moment), loss);
             self.add_log(&crashed, loss, parts);
+            for part in parts
+                .values_mut()
+                .filter(|part| part.value(Metric::Rto).is_some())
+            {
+                part.add_value(Metric::Age, age.map(f64::from));
+            }
             restarts.continue_warm(checked).await?;
         }
         if let Some(part) = parts.get_mut(&Fault::Lag) {
@@ -192,6 +201,12 @@ impl CrashTrial<'_> {
             return Moment::FullLog;
         };
         let cycle = Duration::from_secs_f64(interval / design.writes_per_s);
+        let cycle = match writer.overrun() {
+            // Checkpoints that outlast their interval follow each other without a pause.
+            Some(overrun) if overrun.has_ended => cycle.max(overrun.time),
+            Some(_) => return Moment::FullLog,
+            None => cycle,
+        };
         let is_short = CYCLES_TO_ALIGN * cycle.as_secs_f64() <= WATCHED_SHARE * design.trial_s
             && self
                 .trials
@@ -340,8 +355,13 @@ impl CrashTrial<'_> {
                 } else {
                     Measurement::Predicted
                 };
-                if let Some(fill) = log.fill {
-                    part.add(Metric::LogFill, basis(fill));
+                match log.fill {
+                    Fill::EndOfCycle => {}
+                    Fill::Share(share) => part.add(Metric::LogFill, basis(share)),
+                    Fill::Unknown => part.add(
+                        Metric::LogFill,
+                        Measurement::Missing(MissingReason::NoCheckpoint),
+                    ),
                 }
             }
         }

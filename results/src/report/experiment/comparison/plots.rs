@@ -6,7 +6,7 @@ use super::super::figure::{COLORS, abbreviate, render};
 use super::ComparisonReport;
 use crate::analysis::experiment::StandingsRow;
 use crate::analysis::statistics::median;
-use crate::records::experiment::{Fault, LoadStep, Metric, Timeline, Trial, Unit};
+use crate::records::experiment::{Fault, LoadStep, Metric, Timeline, Trial};
 use crate::records::measurement::Measurement;
 use itertools::Itertools;
 use plotters::element::DashedPathElement;
@@ -150,11 +150,9 @@ impl ComparisonReport<'_> {
     }
 
     fn recovery_rows(&self) -> Vec<&StandingsRow> {
-        let rows = self
-            .standings
-            .rows
-            .iter()
-            .filter(|row| row.fault != Fault::Control && row.metric.unit() == Unit::Seconds);
+        let rows = self.standings.rows.iter().filter(|row| {
+            row.fault != Fault::Control && row.metric == Metric::recovery_from(row.fault)
+        });
         rows.filter(|row| row.sides.iter().any(|side| side.range().is_some()))
             .collect()
     }

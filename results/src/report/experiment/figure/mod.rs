@@ -8,7 +8,7 @@ pub(super) mod scale;
 use super::{Report, counted};
 use crate::amounts::count;
 use crate::analysis::experiment::Row;
-use crate::records::experiment::{Check, Fault, Metric};
+use crate::records::experiment::{Check, Fault, Interval, Metric};
 use crate::records::measurement::Measurement;
 use checker::Validity;
 use itertools::Itertools;
@@ -107,7 +107,7 @@ impl Report<'_> {
 
     fn draw_verdicts(&self, area: &Area<'_>, rows: &[&Row], columns: &Columns) -> Drawn {
         let faults = Vec::from_iter(self.faults().into_iter().rev());
-        let title = "Correctness, with the operations checked, and the checkpoints and snapshot transfers meanwhile";
+        let title = "Correctness: the operations checked, checkpoints and snapshot transfers. Blue: valid, but none was seen";
         let name = |place: &f64| {
             faults
                 .get(*place as usize)
@@ -134,7 +134,14 @@ impl Report<'_> {
             let check = row
                 .fault(*fault)
                 .and_then(|result| Some(&result.correctness.as_ref()?.check));
+            let takes_checkpoints = self.variant(row).interval != Some(Interval::Never);
+            let is_exercised = check.is_some_and(|check| {
+                let has_checkpoint = check.checkpoints > Some(0) || check.transfers > Some(0);
+                (has_checkpoint || !takes_checkpoints)
+                    && (*fault != Fault::Lag || check.transfers > Some(0))
+            });
             let (fill, ink) = match check.map(|check| check.verdict) {
+                Some(Validity::Valid) if !is_exercised => (RGBColor(222, 232, 243), INK),
                 Some(Validity::Valid) => (RGBColor(214, 240, 222), INK),
                 Some(Validity::Invalid) => (RGBColor(200, 30, 30), WHITE),
                 Some(Validity::Unknown) => (RGBColor(255, 236, 179), INK),
@@ -172,8 +179,20 @@ impl Report<'_> {
                     .collect(),
             }
         }));
-        let target = self.experiment.targets.rto_s;
-        let scale = Scale::logarithmic(series.iter().flat_map(Series::all_values).chain(target));
+        let target = |metric: Metric| {
+            let faults = self.experiment.judged_by(metric).into_iter().join(", ");
+            Some((
+                self.experiment.targets.limit(metric)?,
+                format!("{} for {faults}", metric.title()),
+            ))
+        };
+        let targets = Vec::from_iter(
+            [Metric::Rto, Metric::CatchUp]
+                .into_iter()
+                .filter_map(target),
+        );
+        let limits = targets.iter().map(|(seconds, _)| *seconds);
+        let scale = Scale::logarithmic(series.iter().flat_map(Series::all_values).chain(limits));
         let mut panel = Panel::new(
             area,
             "RTO: every recovery, and the median",
@@ -181,16 +200,7 @@ impl Report<'_> {
             scale,
             &|seconds| Metric::Rto.format(*seconds),
         )?;
-        let judged = self
-            .experiment
-            .judged
-            .iter()
-            .map(|fault| fault.name())
-            .join(", ");
-        panel.plot(
-            &series,
-            &Vec::from_iter(target.map(|seconds| (seconds, format!("RTO for {judged}")))),
-        )
+        panel.plot(&series, &targets)
     }
 
     fn draw_rpo(&self, area: &Area<'_>, rows: &[&Row], columns: &Columns) -> Drawn {

@@ -1,0 +1,201 @@
+//! Checks the results of one variant against the targets.
+
+use super::advice::MAX_FLAT_RATIO;
+use super::ageing::Ageing;
+use super::estimate::Estimate;
+use super::summary::Row;
+use crate::records::experiment::{Cell, Experiment, Fault, Method, Metric};
+use crate::records::measurement::{Measurement, TargetStatus};
+use itertools::Itertools;
+use serde::Serialize;
+
+/// One target, checked for one variant. A target for a time has one for each of its faults.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct TargetResult {
+    pub metric: Metric,
+    pub fault: Option<Fault>,
+    pub reading: Measurement,
+    pub status: TargetStatus,
+    /// Set if the reading comes from measured recoveries.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub recoveries: Option<Recoveries>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub doubt: Option<Doubt>,
+}
+
+/// Number of recoveries, and of those that ended within their target.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub struct Recoveries {
+    pub within: usize,
+    pub all: usize,
+}
+
+/// Why a target is undecided, whether or not the samples of its own trials would meet it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Doubt {
+    /// A recovery in a run that only checked the store took longer.
+    CheckedRun,
+    /// An older store may take longer.
+    Ageing,
+}
+
+impl TargetResult {
+    fn new(metric: Metric, estimate: &Estimate, limit: f64) -> Self {
+        Self {
+            metric,
+            fault: None,
+            reading: estimate.reading,
+            status: estimate.against(limit),
+            recoveries: None,
+            doubt: None,
+        }
+    }
+}
+
+impl Experiment {
+    pub(super) fn check_targets(&self, row: &Row) -> Vec<TargetResult> {
+        let mut results = Vec::new();
+        for (metric, limit) in self.targets.limits() {
+            match metric {
+                Metric::Rto | Metric::CatchUp => {
+                    let judged = self.judged_by(metric);
+                    let faults = row
+                        .faults
+                        .iter()
+                        .filter(|result| judged.contains(&result.fault));
+                    let times = faults.map(|result| {
+                        self.check_time(row.variant, result.fault, &result.recovery, metric, limit)
+                    });
+                    let times = Vec::from_iter(times);
+                    if times.is_empty() {
+                        results.push(TargetResult::new(metric, &Estimate::default(), limit));
+                    }
+                    results.extend(times);
+                }
+                Metric::Rpo => results.push(TargetResult::new(metric, &row.rpo, limit)),
+                cost => results.push(TargetResult::new(metric, &row.costs[&cost], limit)),
+            }
+        }
+        for result in &mut results {
+            // Of the recoveries, only a restart depends on how the disk is read.
+            if self.understated.contains(&result.metric) && result.fault.is_none_or(Fault::hits_all)
+            {
+                result.reading = result.reading.as_lower_bound();
+                result.status = result.status.max(TargetStatus::Undecided);
+            }
+        }
+        results
+    }
+
+    fn check_time(
+        &self,
+        variant: usize,
+        fault: Fault,
+        own: &Estimate,
+        metric: Metric,
+        limit: f64,
+    ) -> TargetResult {
+        let pooled = self.pooled_failovers(variant, fault);
+        let estimate = pooled.as_ref().unwrap_or(own);
+        let mut result = TargetResult {
+            fault: Some(fault),
+            ..TargetResult::new(metric, estimate, limit)
+        };
+        if estimate.reading.is_measured() {
+            let times = estimate.samples.iter().filter_map(|sample| sample.value());
+            result.recoveries = Some(Recoveries {
+                within: times.filter(|seconds| *seconds <= limit).count(),
+                all: estimate.samples.len(),
+            });
+        }
+        if result.status == TargetStatus::Missed
+            || !estimate.reading.is_measured() && result.status == TargetStatus::Undecided
+        {
+            return result;
+        }
+        let checked = self.readings(self.cells_with(variant, fault), Metric::CheckedRto);
+        let slowest = checked
+            .iter()
+            .filter_map(|time| time.value())
+            .reduce(f64::max);
+        if let Some(seconds) = slowest.filter(|seconds| *seconds > limit) {
+            result.reading = Measurement::AtLeast(seconds);
+            result.doubt = Some(Doubt::CheckedRun);
+        } else if let Some(added_s) = self.unseen_ageing_s(variant, fault)
+            && estimate.median.value().unwrap_or_default() + added_s > limit
+        {
+            result.doubt = Some(Doubt::Ageing);
+        }
+        if result.doubt.is_some() {
+            result.status = TargetStatus::Undecided;
+        }
+        result
+    }
+
+    fn cells_with(&self, variant: usize, fault: Fault) -> impl Iterator<Item = &Cell> {
+        self.cells_of(variant)
+            .filter(move |cell| cell.fault == fault)
+    }
+
+    /// Returns the variants that differ from this one only in their interval, including itself.
+    fn other_intervals(&self, variant: usize) -> impl Iterator<Item = usize> {
+        let own = &self.variants[variant];
+        (0..self.variants.len()).filter(move |other| {
+            let differs_in_interval =
+                own.interval.is_some() && self.variants[*other].curve == own.curve;
+            *other == variant || differs_in_interval && self.variants[*other].smaller_than.is_none()
+        })
+    }
+
+    /// Returns the failovers with all intervals, if the interval does not affect them. A rare slow one shows only among many.
+    fn pooled_failovers(&self, variant: usize, fault: Fault) -> Option<Estimate> {
+        if !Fault::FAILOVERS.contains(&fault) {
+            return None;
+        }
+        let times = |other| self.readings(self.cells_with(other, fault), Metric::Rto);
+        let groups = Vec::from_iter(self.other_intervals(variant).map(times));
+        let medians = groups
+            .iter()
+            .filter_map(|times| Estimate::recovery(times.clone()).median.value());
+        let (min, max) = medians.minmax().into_option()?;
+        (max <= MAX_FLAT_RATIO * min).then(|| Estimate::recovery(groups.concat()))
+    }
+
+    /// Returns the seconds that age may add to a variant's restarts beyond those that were measured. A long interval has time for few
+    /// checkpoints, so what the shorter ones have shown applies to it.
+    fn unseen_ageing_s(&self, variant: usize, fault: Fault) -> Option<f64> {
+        let own_age = self
+            .restarts_by_age(variant, fault)
+            .into_iter()
+            .map(|(age, _)| age)
+            .max();
+        let all = self.other_intervals(variant);
+        let ageings = all
+            .filter_map(|other| Some((other, Ageing::new(&self.restarts_by_age(other, fault))?)));
+        let unseen = ageings.filter(|(other, ageing)| {
+            if *other == variant {
+                ageing.is_rising
+            } else {
+                Some(ageing.max_age) > own_age
+            }
+        });
+        unseen.map(|(_, ageing)| ageing.added_s).reduce(f64::max)
+    }
+
+    /// Returns the age and the time of each restart at the end of a cycle. The election is left out, because it varies on its own.
+    fn restarts_by_age(&self, variant: usize, fault: Fault) -> Vec<(u32, f64)> {
+        let cells = self
+            .cells_with(variant, fault)
+            .filter(|cell| cell.method == Method::Crash);
+        let trials = cells.flat_map(|cell| self.trials_of(cell.number));
+        let restarts = trials.filter_map(|trial| {
+            let election_s = trial.value(Metric::Election).unwrap_or_default();
+            Some((
+                trial.value(Metric::Age)? as u32,
+                trial.value(Metric::Rto)? - election_s,
+            ))
+        });
+        restarts.collect()
+    }
+}
