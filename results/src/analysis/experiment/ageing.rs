@@ -1,12 +1,14 @@
 //! Finds out whether the restarts of a store get slower with the checkpoints that it has written.
 
-use crate::analysis::statistics::median;
+use crate::analysis::statistics::{line, mean, median, student};
 use itertools::Itertools;
 
 /// A store ages if a restart takes this many times as long as at its youngest.
 const MIN_RATIO: f64 = 1.25;
 /// Restart times that are still rising are assumed to do so up to this number of checkpoints.
 const HORIZON: f64 = 50.0;
+/// A tuning has a dozen series of a few restarts, and chance must rarely make one of them look like a rise.
+const CONFIDENCE: f64 = 0.99;
 
 /// What age adds to the restarts of one variant.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -24,23 +26,33 @@ impl Ageing {
         let groups = restarts.iter().copied().into_group_map().into_iter();
         let series = groups.filter_map(|(age, times)| Some((age, median(&times)?)));
         let series = Vec::from_iter(series.sorted_by_key(|(age, _)| *age));
-        let (&(min_age, young_s), &(max_age, old_s)) = (series.first()?, series.last()?);
+        let (&(_, young_s), &(max_age, old_s)) = (series.first()?, series.last()?);
         let slowest_s = series.iter().map(|(_, time)| *time).reduce(f64::max)?;
         if slowest_s <= MIN_RATIO * young_s {
             return None;
         }
-        let is_rising = series.is_sorted_by(|younger, older| younger.1 < older.1);
-        let mut added_s = slowest_s - young_s;
-        if is_rising {
-            let slope = (old_s - young_s) / f64::from(max_age - min_age);
-            added_s += slope * (HORIZON - f64::from(max_age)).max(0.0);
-        }
+        let slope = significant_slope(restarts).filter(|_| old_s == slowest_s);
+        let remaining = (HORIZON - f64::from(max_age)).max(0.0);
         Some(Self {
             max_age,
-            added_s,
-            is_rising,
+            added_s: slowest_s - young_s + slope.unwrap_or_default() * remaining,
+            is_rising: slope.is_some(),
         })
     }
+}
+
+/// Returns the seconds that each checkpoint adds, if a t-test shows that they are not due to noise.
+fn significant_slope(restarts: &[(u32, f64)]) -> Option<f64> {
+    let points = Vec::from_iter(restarts.iter().map(|(age, time)| (f64::from(*age), *time)));
+    let freedom = points.len().checked_sub(2).filter(|freedom| *freedom > 0)? as f64;
+    let slope = line::fit(&points)?.slope;
+    let (ages, times): (Vec<f64>, Vec<f64>) = points.iter().copied().unzip();
+    let (mean_age, mean_time) = (mean(&ages)?, mean(&times)?);
+    let residual = |(age, time): &(f64, f64)| time - mean_time - slope * (age - mean_age);
+    let residual_squares: f64 = points.iter().map(|point| residual(point).powi(2)).sum();
+    let age_squares: f64 = ages.iter().map(|age| (age - mean_age).powi(2)).sum();
+    let standard_error = (residual_squares / freedom / age_squares).sqrt();
+    (slope > student::quantile(CONFIDENCE, freedom) * standard_error).then_some(slope)
 }
 
 #[cfg(test)]
@@ -51,6 +63,16 @@ mod tests {
     fn noise_is_no_ageing() {
         assert_eq!(Ageing::new(&[(1, 1.0), (7, 1.1), (19, 1.2)]), None);
         assert_eq!(Ageing::new(&[(1, 1.0), (1, 3.0)]), None);
+    }
+
+    #[test]
+    fn a_random_election_timer_is_no_rise() {
+        for restarts in [
+            [(1, 1.0), (0, 0.31), (1, 0.89)],
+            [(0, 0.3), (1, 1.0), (3, 1.1)],
+        ] {
+            assert!(!Ageing::new(&restarts).unwrap().is_rising, "{restarts:?}");
+        }
     }
 
     #[test]

@@ -35,7 +35,7 @@ impl CellSetup {
 }
 
 /// Returns a sort key for intervals, which normally all have the same unit.
-pub(crate) fn rank(interval: Interval) -> f64 {
+pub fn rank(interval: Interval) -> f64 {
     match interval {
         Interval::Entries(entries) => entries as f64,
         Interval::Bytes(bytes) => bytes as f64,

@@ -18,7 +18,7 @@ use crate::experiment::{blame_store, queue};
 use crate::run::prepare::ValidatedTest;
 use itertools::Itertools;
 use results::amounts::duration;
-use results::experiment::{Experiment, Fault, Method, Metric, Trial};
+use results::experiment::{Experiment, Fault, Method, Metric, Trial, rank};
 use results::{Measurement, MissingReason};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -47,7 +47,7 @@ impl Trials<'_> {
             .as_secs_f64()
     }
 
-    /// Measures the first task, and the other cells of its variant that are due. A failure makes only these cells unknown.
+    /// Measures one of the first tasks, and the other cells of its variant that are due. A failure makes only these cells unknown.
     pub(super) async fn crash_trial(
         &mut self,
         experiment: &mut Experiment,
@@ -57,7 +57,20 @@ impl Trials<'_> {
             .iter()
             .filter_map(|task| Some((experiment.cell(task.cell)?, task.number)));
         let cells = Vec::from_iter(cells.filter(|(cell, _)| cell.method == Method::Crash));
-        let (variant, round) = (cells[0].0.variant, cells[0].1);
+        let (first, round) = cells[0];
+        let mut variant = first.variant;
+        if round == 1 {
+            // The shortest interval shows soonest how a checkpoint ends, which spares the longer ones a whole cycle.
+            let peers = cells
+                .iter()
+                .filter(|(cell, round)| *round == 1 && cell.priority == first.priority);
+            let interval =
+                |variant: &usize| experiment.variants[*variant].interval.map_or(0.0, rank);
+            let shortest = peers
+                .map(|(cell, _)| cell.variant)
+                .min_by(|a, b| interval(a).total_cmp(&interval(b)));
+            variant = shortest.unwrap_or(variant);
+        }
         let own = cells
             .iter()
             .filter(|(cell, _)| cell.variant == variant)
