@@ -236,21 +236,40 @@ pub(crate) fn runs_alone(experiment: &Experiment, cell: u32) -> bool {
             .any(|trial| !trial.is_shared && has_failed(trial))
 }
 
+/// The importance of a task if time is short. The lowest come first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+struct Level {
+    /// An optional run is judged with one sample, so the first samples of all come before any further one.
+    is_repeated_run: bool,
+    priority: u32,
+}
+
+impl Level {
+    const REQUIRED: Self = Self {
+        is_repeated_run: false,
+        priority: 0,
+    };
+
+    fn new(experiment: &Experiment, task: &Task) -> Self {
+        experiment
+            .cell(task.cell)
+            .map_or(Self::REQUIRED, |cell| Self {
+                is_repeated_run: cell.priority > 0 && cell.method == Method::Run && task.number > 1,
+                priority: cell.priority,
+            })
+    }
+}
+
 /// Keeps the priorities whose tasks all fit into the time. If there are none, it keeps the tasks that fit by themselves.
 fn within_time(experiment: &Experiment, mut tasks: Vec<Task>, left_s: f64) -> Vec<Task> {
-    let cost = |task: &Task| {
-        (
-            experiment.cell(task.cell).map_or(0, |cell| cell.priority),
-            task_s(experiment, task),
-        )
-    };
+    let cost = |task: &Task| (Level::new(experiment, task), task_s(experiment, task));
     let levels = tasks.iter().map(cost).into_grouping_map().sum();
     let is_pressed = levels
-        .get(&0)
+        .get(&Level::REQUIRED)
         .is_some_and(|required_s| *required_s > MAX_REQUIRED_SHARE * left_s);
     let (mut admitted, mut spare_s) = (Vec::new(), left_s);
     for (priority, seconds) in levels.into_iter().sorted_by_key(|(priority, _)| *priority) {
-        if priority == 0 || (!is_pressed && seconds <= spare_s) {
+        if priority == Level::REQUIRED || (!is_pressed && seconds <= spare_s) {
             admitted.push(priority);
             spare_s -= seconds;
         }

@@ -99,12 +99,6 @@ impl Writer<'_> {
             }
             expected = start.elapsed();
         }
-        // If the checkpoints vary so much that the crash came within a far quicker one, its log was not the longest.
-        if expected < overrun.time.mul_f64(super::tail::MIN_FILL) && fill == Fill::EndOfCycle {
-            let interval = self.current_interval().await.unwrap_or_default();
-            let written = overrun.writes as f64 * expected.div_duration_f64(overrun.time);
-            fill = Fill::Share((interval + written) / (interval + overrun.writes as f64));
-        }
         Ok(self.describe_log(overrun, fill).await)
     }
 

@@ -24,7 +24,7 @@ use workloads::seed::derive;
 /// Interval at which the progress of a load is shown.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 /// A log is long enough at this share of its target.
-pub(super) const MIN_FILL: f64 = 0.9;
+const MIN_FILL: f64 = 0.9;
 /// If the planned writes have filled this share of an interval, it is worth the time to fill all of it.
 const REACHABLE_FILL: f64 = 0.5;
 /// A log beyond this multiple of its interval grew while a checkpoint raced with the load at full speed.
@@ -112,7 +112,7 @@ pub struct Writer<'a> {
     written: Cell<u64>,
     /// For a store that hides its log: a checkpoint, and the number of writes that it certainly holds.
     cycle_start: Cell<Option<(CheckpointId, u64)>>,
-    /// The longest overrun that has been seen with these settings, and the last one of this cluster.
+    /// The typical overrun with these settings, and the last one of this cluster.
     expected_overrun: Cell<Option<Overrun>>,
     pub(super) last_overrun: Cell<Option<Overrun>>,
 }

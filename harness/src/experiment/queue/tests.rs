@@ -89,6 +89,12 @@ fn if_time_is_short_the_important_cells_get_all_their_samples() {
 }
 
 #[test]
+fn each_optional_run_gets_one_sample_before_any_gets_more() {
+    let mut experiment = tuning(Method::Run, 5.0);
+    assert_eq!(counts(&run(&mut experiment, 65.0, 10.0)), [3, 2, 1]);
+}
+
+#[test]
 fn an_optional_trial_with_a_wrong_estimate_cannot_take_the_time_of_the_required_ones() {
     let mut experiment = tuning(Method::Crash, 5.0);
     (experiment.cells[1].method, experiment.cells[1].estimate_s) = (Method::Run, 1.0);

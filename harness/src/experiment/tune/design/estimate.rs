@@ -17,8 +17,8 @@ const SETTLING_S: f64 = 2.0;
 /// Assumed time of one fault in a run, with its share of the change of settings: a constant, and a multiple of a deployment, which
 /// includes an election.
 const FAULT_S: (f64, f64) = (1.5, 2.0);
-/// `lag` isolates its follower for at least this long.
-const MIN_LAG_S: f64 = 3.0;
+/// `lag` takes at least this long to isolate its follower, and to see it stay in step.
+const MIN_LAG_S: f64 = 4.0;
 /// A run leaves all but this share of the cluster's speed to its clients and its faults.
 const BACKGROUND_SHARE: f64 = 0.25;
 /// Number of copies of the state on disk: the base, the running server's, and those of its crash.

@@ -18,9 +18,29 @@ const MAX_TIME_STEPS: u32 = 6;
 
 /// How the cycles of each variant were seen to end.
 #[derive(Default)]
-pub(super) struct Overruns(BTreeMap<usize, (f64, Overrun)>);
+pub(super) struct Overruns(BTreeMap<usize, Seen>);
+
+struct Seen {
+    /// The variant's interval, in writes.
+    interval: f64,
+    overruns: Vec<Overrun>,
+}
 
 impl Overruns {
+    fn add(&mut self, variant: usize, interval: f64, overrun: Overrun) {
+        let overruns = Vec::new();
+        let seen = self.0.entry(variant).or_insert(Seen { interval, overruns });
+        seen.overruns.push(overrun);
+    }
+
+    /// Returns the median overrun of a variant, because a crash cannot aim at a rare one. One that never ended takes precedence.
+    fn typical(&self, variant: usize) -> Option<Overrun> {
+        let mut overruns = self.0.get(&variant)?.overruns.clone();
+        overruns.sort_by_key(|overrun| overrun.time);
+        let unended = overruns.iter().find(|overrun| !overrun.has_ended);
+        unended.or(overruns.get(overruns.len() / 2)).copied()
+    }
+
     /// Returns the longest overrun of the shorter intervals, in variants that are otherwise the same. A store that keeps to those
     /// keeps to a longer one too, and its checkpoints take about as long.
     fn of_shorter(
@@ -35,11 +55,12 @@ impl Overruns {
                 .iter()
                 .filter(|(name, _)| *name != key)
         };
-        let shorter = self.0.iter().filter(|(other, (other_interval, overrun))| {
-            overrun.has_ended && *other_interval <= interval && others(**other).eq(others(variant))
+        let shorter = self.0.iter().filter(|(other, seen)| {
+            seen.interval <= interval && others(**other).eq(others(variant))
         });
-        shorter
-            .map(|(_, (_, overrun))| *overrun)
+        let overruns = shorter.filter_map(|(other, _)| self.typical(*other));
+        overruns
+            .filter(|overrun| overrun.has_ended)
             .max_by_key(|overrun| overrun.writes)
     }
 }
@@ -58,15 +79,10 @@ impl CrashTrial<'_> {
             writer.expect_overrun(interval.and_then(of_shorter));
             return Ok(None);
         };
-        let own = overruns
-            .borrow()
-            .0
-            .get(&self.variant)
-            .map(|(_, overrun)| *overrun);
-        let mut longest =
-            own.or(of_shorter(interval).filter(|overrun| !overrun.matters_to(interval)));
+        let inherited = of_shorter(interval).filter(|overrun| !overrun.matters_to(interval));
+        let expected = || overruns.borrow().typical(self.variant).or(inherited);
         // A slow checkpoint leaves a part of the next log behind, so the cycle of the crash must follow another.
-        let min_age = match longest {
+        let min_age = match expected() {
             Some(overrun) => u32::from(overrun.has_ended && overrun.matters_to(interval)),
             None => 1,
         };
@@ -77,7 +93,7 @@ impl CrashTrial<'_> {
             interval / design.max_writes_per_s.unwrap_or(design.writes_per_s),
         );
         let mut age = 0;
-        while longest.is_none_or(|overrun| overrun.has_ended) {
+        while expected().is_none_or(|overrun| overrun.has_ended) {
             let has_time = age < max_age && Instant::now() + cycle <= end;
             if age >= min_age && !has_time {
                 break;
@@ -86,17 +102,9 @@ impl CrashTrial<'_> {
             let overrun = writer.rehearse().await?;
             cycle = start.elapsed();
             age += u32::from(overrun.has_ended);
-            if longest.is_none_or(|longest| !overrun.has_ended || overrun.time > longest.time) {
-                longest = Some(overrun);
-            }
+            overruns.borrow_mut().add(self.variant, interval, overrun);
         }
-        if let Some(overrun) = longest {
-            overruns
-                .borrow_mut()
-                .0
-                .insert(self.variant, (interval, overrun));
-        }
-        writer.expect_overrun(longest);
+        writer.expect_overrun(expected());
         Ok(Some(age))
     }
 }
