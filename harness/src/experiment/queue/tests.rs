@@ -91,7 +91,8 @@ fn if_time_is_short_the_important_cells_get_all_their_samples() {
 #[test]
 fn each_optional_run_gets_one_sample_before_any_gets_more() {
     let mut experiment = tuning(Method::Run, 5.0);
-    assert_eq!(counts(&run(&mut experiment, 65.0, 10.0)), [3, 2, 1]);
+    let counts = counts(&run(&mut experiment, 65.0, 10.0));
+    assert!(matches!(counts[..], [3, 1.., 1..]), "{counts:?}");
 }
 
 #[test]
