@@ -7,7 +7,8 @@
 use checker::Validity;
 use itertools::Itertools;
 use results::experiment::{
-    Cell, Experiment, Fault, MIN_SAMPLES, Method, Summary, Trial, relative_half_width,
+    Cell, Doubt, Experiment, Fault, MIN_SAMPLES, Method, Outcome, Summary, Trial,
+    relative_half_width,
 };
 use results::statistics::mean;
 use results::trials;
@@ -209,7 +210,33 @@ fn deciding(experiment: &Experiment, planned: &[Task]) -> Vec<Task> {
         };
         remaining(experiment, cell, wanted)
     });
-    tasks.collect()
+    let doubted = experiment
+        .cells
+        .iter()
+        .filter(|cell| is_doubted(experiment, &summary, cell) && !planned.contains(cell));
+    let checks = doubted.flat_map(|cell| {
+        remaining(
+            experiment,
+            cell,
+            MAX_SAMPLES.min(experiment.sample_count(cell) + 1),
+        )
+    });
+    tasks.chain(checks).collect()
+}
+
+/// Returns whether a check has had one slow recovery that the answer depends on.
+fn is_doubted(experiment: &Experiment, summary: &Summary, cell: &Cell) -> bool {
+    let may_decide =
+        experiment.variants[cell.variant].is_current || summary.advice.outcome == Outcome::Unsure;
+    let mut targets = summary
+        .row(cell.variant)
+        .into_iter()
+        .flat_map(|row| &row.targets);
+    cell.method == Method::Check
+        && may_decide
+        && targets.any(|target| {
+            target.fault == Some(cell.fault) && target.doubt == Some(Doubt::OneCheckedRun)
+        })
 }
 
 fn has_failed(trial: &Trial) -> bool {

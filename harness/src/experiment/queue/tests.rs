@@ -1,5 +1,6 @@
 use super::*;
 use results::Measurement::Measured;
+use results::TargetStatus;
 use results::experiment::{Check, Interval, Metric, Targets, Variant};
 
 /// Returns a tuning of three intervals, whose trials take 10 s each. The first is the current one, and only that is required.
@@ -110,6 +111,30 @@ fn a_time_near_its_target_gets_samples_until_it_is_decided_or_has_twenty() {
         counts(&run(&mut tuning(Method::Crash, 1.12), 6_000.0, 10.0)),
         [20, 20, 20]
     );
+}
+
+#[test]
+fn a_check_with_one_slow_recovery_is_repeated_until_that_is_rare_or_has_recurred() {
+    for (later_s, checks, status) in [
+        (1.0, 17, TargetStatus::Met),
+        (8.0, 2, TargetStatus::Undecided),
+    ] {
+        let mut experiment = tuning(Method::Crash, 5.0);
+        run(&mut experiment, 600.0, 10.0);
+        experiment.cells.push(Cell {
+            wanted: 1,
+            priority: 1,
+            ..Cell::new(4, 0, Fault::KillAll, Method::Check)
+        });
+        while let Some(task) = due(&experiment).first().copied() {
+            let mut trial = Trial::new(task.cell, task.number);
+            let seconds = if task.number == 1 { 8.0 } else { later_s };
+            trial.add(Metric::CheckedRto, Measured(seconds));
+            experiment.trials.push(trial);
+        }
+        assert_eq!(experiment.trials_of(4).count(), checks);
+        assert_eq!(Summary::new(&experiment).row(0).unwrap().status, status);
+    }
 }
 
 #[test]

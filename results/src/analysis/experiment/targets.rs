@@ -9,6 +9,9 @@ use crate::records::measurement::{Measurement, TargetStatus};
 use itertools::Itertools;
 use serde::Serialize;
 
+/// A target for a time lets one of this many recoveries take longer.
+const RECOVERIES_PER_MISS: usize = 20;
+
 /// One target, checked for one variant. A target for a time has one for each of its faults.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct TargetResult {
@@ -34,8 +37,10 @@ pub struct Recoveries {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Doubt {
-    /// A recovery in a run that only checked the store took longer.
-    CheckedRun,
+    /// A recovery in a run that only checked the store took longer. More such runs can show it to be rare.
+    OneCheckedRun,
+    /// Several did.
+    CheckedRuns,
     /// An older store may take longer.
     Ageing,
 }
@@ -102,26 +107,31 @@ impl Experiment {
             fault: Some(fault),
             ..TargetResult::new(metric, estimate, limit)
         };
+        let checked = self.readings(self.cells_with(variant, fault), Metric::CheckedRto);
+        let is_slow = |time: &&Measurement| time.value() > Some(limit);
+        let all = estimate.samples.len() + checked.len();
         if estimate.reading.is_measured() {
-            let times = estimate.samples.iter().filter_map(|sample| sample.value());
-            result.recoveries = Some(Recoveries {
-                within: times.filter(|seconds| *seconds <= limit).count(),
-                all: estimate.samples.len(),
-            });
+            let slow = estimate.samples.iter().chain(&checked).filter(is_slow);
+            let within = all - slow.count();
+            result.recoveries = Some(Recoveries { within, all });
         }
         if result.status == TargetStatus::Missed
             || !estimate.reading.is_measured() && result.status == TargetStatus::Undecided
         {
             return result;
         }
-        let checked = self.readings(self.cells_with(variant, fault), Metric::CheckedRto);
-        let slowest = checked
+        let slow_checked = checked
             .iter()
-            .filter_map(|time| time.value())
-            .reduce(f64::max);
-        if let Some(seconds) = slowest.filter(|seconds| *seconds > limit) {
-            result.reading = Measurement::AtLeast(seconds);
-            result.doubt = Some(Doubt::CheckedRun);
+            .filter(is_slow)
+            .filter_map(|time| time.value());
+        let slow_checked = Vec::from_iter(slow_checked);
+        if slow_checked.len() * RECOVERIES_PER_MISS > all {
+            result.reading = Measurement::AtLeast(slow_checked.iter().copied().fold(0.0, f64::max));
+            result.doubt = Some(if slow_checked.len() == 1 {
+                Doubt::OneCheckedRun
+            } else {
+                Doubt::CheckedRuns
+            });
         } else if let Some(added_s) = self.unseen_ageing_s(variant, fault)
             && estimate.median.value().unwrap_or_default() + added_s > limit
         {

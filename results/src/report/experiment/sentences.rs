@@ -271,7 +271,7 @@ impl Report<'_> {
                 reading => reading.format(|value| target.metric.format(value)),
             };
             match target.doubt {
-                Some(Doubt::CheckedRun) => {
+                Some(Doubt::OneCheckedRun | Doubt::CheckedRuns) => {
                     return format!("{subject} took {value} in a checked run");
                 }
                 Some(Doubt::Ageing) => {
