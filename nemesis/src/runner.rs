@@ -28,6 +28,7 @@ use injection::Injection;
 use parking_lot::Mutex;
 use round::Round;
 use serde::Serialize;
+use std::collections::BTreeMap;
 use std::time::Duration;
 use testbed::{NodeId, ProcessState, Signal};
 use tokio::sync::watch;
@@ -253,7 +254,8 @@ impl<'a> Run<'a> {
         let plan = self.plan;
         let end = Duration::from_millis(plan.duration_ms * MAX_DURATION_FACTOR);
         let mut faults_started = 0;
-        let mut demoted_at = Instant::now();
+        // For each server that has led during a fault: when it has stepped down, if that fault has replaced it.
+        let mut demotions = BTreeMap::new();
         for faults in plan.groups() {
             let fault = &faults[0];
             if earliest > self.ctx.clock.at(end + *self.failover_wait.lock()) {
@@ -264,18 +266,25 @@ impl<'a> Run<'a> {
             if self.wait(planned.max(earliest), None).await? == Flow::Stop {
                 break;
             }
-            if *fault.target.nodes() == Target::Leader
-                && self.await_demotion(demoted_at).await? == Flow::Stop
+            let mut turn = self.await_turn(fault).await?;
+            if let Some(view) = &turn
+                && *fault.target.nodes() == Target::Leader
             {
-                break;
+                let replaced = demotions
+                    .iter()
+                    .filter(|(former, _)| view.leader() != Some(former));
+                let demoted_at = replaced.map(|(_, at)| *at).max();
+                if let Some(demoted_at) = demoted_at.filter(|at| *at > Instant::now()) {
+                    turn = self.await_turn_after_demotion(fault, demoted_at).await?;
+                }
             }
-            let Some(before) = self.await_turn(fault).await? else {
+            let Some(before) = turn else {
                 break;
             };
             let leader = before.leader().cloned();
             self.run_group(faults, before).await?;
-            if let Some(demotion) = self.demotion_of(leader).await {
-                demoted_at = Instant::now() + demotion;
+            if let Some((leader, demotion)) = leader.zip(self.demotion_after(faults)) {
+                demotions.insert(leader, Instant::now() + demotion);
             }
             faults_started += faults.len();
             if let Some(within) = faults
@@ -292,32 +301,31 @@ impl<'a> Run<'a> {
         self.wait_after_last_fault(earliest).await
     }
 
-    /// Returns how long a former leader may still act as one, if the last faults have replaced it.
-    async fn demotion_of(&self, former: Option<NodeId>) -> Option<Duration> {
-        let (former, demotion) = (former?, self.ctx.system.failure_detection()?.demotion);
-        if demotion.is_zero() || !self.observer.lock().awaits_recoveries() {
+    /// Returns how long a leader that these faults replace may still act as one, if the next fault may wait for that.
+    fn demotion_after(&self, faults: &[ScheduledFault]) -> Option<Duration> {
+        let times_failover = faults
+            .iter()
+            .any(|fault| fault.failover_within_ms.is_some());
+        if !times_failover && !self.observer.lock().awaits_recoveries() {
             return None;
         }
-        let view = View::take(self.ctx).await;
-        let mut followed = view
-            .responses()
-            .filter_map(|(_, status)| status.leader.as_deref());
-        followed
-            .any(|leader| leader != former.as_str())
-            .then_some(demotion)
+        Some(self.ctx.system.failure_detection()?.demotion)
     }
 
     /// Waits until a former leader has stepped down. Until then its writes would pass for the failover from the next fault.
-    async fn await_demotion(&self, demoted_at: Instant) -> Result<Flow> {
-        let left = demoted_at.saturating_duration_since(Instant::now());
-        if left.is_zero() {
-            return Ok(Flow::Continue);
-        }
+    async fn await_turn_after_demotion(
+        &self,
+        fault: &ScheduledFault,
+        demoted_at: Instant,
+    ) -> Result<Option<View>> {
         self.observer
             .lock()
             .waiting("the former leader may not have stepped down yet");
-        *self.failover_wait.lock() += left;
-        self.wait(demoted_at, None).await
+        *self.failover_wait.lock() += demoted_at.saturating_duration_since(Instant::now());
+        match self.wait(demoted_at, None).await? {
+            Flow::Continue => self.await_turn(fault).await,
+            Flow::Stop => Ok(None),
+        }
     }
 
     async fn wait_after_last_fault(&self, until: Instant) -> Result<()> {
