@@ -93,7 +93,7 @@ fn if_time_is_short_the_important_cells_get_all_their_samples() {
 fn each_optional_run_gets_one_sample_before_any_gets_more() {
     let mut experiment = tuning(Method::Run, 5.0);
     let counts = counts(&run(&mut experiment, 65.0, 10.0));
-    assert!(matches!(counts[..], [3, 1.., 1..]), "{counts:?}");
+    assert!(counts[0] == 3 && !counts.contains(&0), "{counts:?}");
 }
 
 #[test]
