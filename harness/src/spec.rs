@@ -16,6 +16,7 @@ use testbed::disk::Filesystem;
 use text::units::field;
 use text::yaml::Document;
 
+pub mod disk_speed;
 pub mod files;
 pub mod link;
 pub mod load;
@@ -33,6 +34,9 @@ pub(crate) use resolve::Adaptable;
 
 /// The value of `--nemesis` that disables faults.
 const NO_FAULTS: &str = "none";
+
+/// With this exponent, one key gets nearly all writes.
+const MAX_SKEW: f64 = 4.0;
 
 /// Reads a configuration file. An error names the file.
 pub(crate) fn settings(path: &Path) -> Result<String> {
@@ -76,6 +80,12 @@ pub(crate) struct TestSpec {
     /// The limits of the network between the servers, from the end of the prefill on.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub link: Option<link::Link>,
+    /// The limits of each server's disk, from the end of the prefill on.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub disk_speed: Option<disk_speed::DiskSpeed>,
+    /// A backup file from which the cluster is restored before the prefill.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub data: Option<PathBuf>,
     pub workloads: Vec<String>,
     /// Bytes that are written before the run, under keys that no workload uses.
     pub prefill: Size,
@@ -169,7 +179,7 @@ pub(crate) struct TestSpec {
 
 /// Writes that fill the log and change the state, so that there is something to checkpoint and to recover. They are
 /// neither recorded nor checked.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Background {
     /// Target rate of all writers together, in writes per second.
@@ -181,6 +191,9 @@ pub struct Background {
     /// Number of distinct keys. 0 means as many as the prefill wrote, and at least 1,000.
     #[serde(deserialize_with = "field::count")]
     pub keys: u64,
+    /// The exponent of a Zipf distribution of the keys. Without one, all keys are equally likely.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub skew: Option<f64>,
 }
 
 impl Default for Background {
@@ -190,6 +203,7 @@ impl Default for Background {
             clients: 16,
             value: Size(1 << 10),
             keys: 0,
+            skew: None,
         }
     }
 }
@@ -217,6 +231,8 @@ impl Default for TestSpec {
             inventory: None,
             nodes: 5,
             link: None,
+            disk_speed: None,
+            data: None,
             workloads: vec!["register".into(), "ledger".into()],
             prefill: Size(1 << 20),
             overwrites: None,
@@ -343,6 +359,9 @@ impl TestSpec {
         if let Some(link) = &self.link {
             link.validate(self.environment())?;
         }
+        if let Some(disk_speed) = &self.disk_speed {
+            disk_speed.validate(self.environment())?;
+        }
         self.load.iter().try_for_each(|rule| rule.validate(self))?;
         if self.workloads.is_empty() {
             return Err(Failure::usage("workloads: at least one is needed"));
@@ -358,6 +377,37 @@ impl TestSpec {
         }
     }
 
+    /// Returns the rate of the background writes. Without them, about half of the operations of a workload write.
+    pub fn writes_per_s(&self) -> u64 {
+        let background = self.background.as_ref();
+        background.map_or(self.rate.div_ceil(2), |load| load.rate)
+    }
+
+    /// Returns the limits of the network and the disks, the user's data and the skew of the keys, as names and values for a report.
+    pub fn conditions(&self) -> Vec<(String, String)> {
+        let skew = self.background.as_ref().and_then(|load| load.skew);
+        let all = [
+            ("link", self.link.as_ref().map(ToString::to_string)),
+            (
+                "disk speed",
+                self.disk_speed.as_ref().map(ToString::to_string),
+            ),
+            (
+                "data",
+                self.data
+                    .as_ref()
+                    .map(|_| "restored from your backup".into()),
+            ),
+            (
+                "keys",
+                skew.map(|skew| format!("skewed, with the exponent {skew}")),
+            ),
+        ];
+        all.into_iter()
+            .filter_map(|(name, value)| Some((name.to_owned(), value?)))
+            .collect()
+    }
+
     /// Returns the settings for the system's adapter.
     pub fn system_settings(&self) -> BTreeMap<String, String> {
         self.settings
@@ -369,6 +419,11 @@ impl TestSpec {
 
 impl Background {
     fn validate(&self) -> Result<()> {
+        if let Some(skew) = self.skew.filter(|skew| !(0.0..=MAX_SKEW).contains(skew)) {
+            return Err(Failure::usage(format!(
+                "background.skew: {skew} is outside 0 to {MAX_SKEW}"
+            )));
+        }
         within(&[
             ("background.rate", self.rate, 1, 10_000_000),
             ("background.clients", self.clients as u64, 1, 1_024),

@@ -113,7 +113,7 @@ pub fn assigned(settings: &BTreeMap<String, String>, between: &str) -> String {
 }
 
 /// Joins names as in `a, b and c`. Returns `None` if there are none.
-pub(crate) fn listed(names: &[String]) -> Option<String> {
+pub fn listed(names: &[String]) -> Option<String> {
     Some(match names.split_last()? {
         (only, []) => only.clone(),
         (last, rest) => format!("{} and {last}", rest.join(", ")),

@@ -28,6 +28,7 @@ pub use records::measurement::{Measurement, MissingReason, TargetStatus};
 pub use records::recorded::{
     CatchUpProbe, Deviation, LedgerMetrics, Marks, Method, Program, Recorded, Run,
 };
+pub use records::replication::Replication;
 pub use records::run_dir::{Error, RunDir};
 pub use records::run_interval::RunInterval;
 pub use records::{backups, conclusion, diagnosis, dir_lock, lines, run_dir};

@@ -20,6 +20,8 @@ MIN_INTERVAL = 100
 SHARE = 0.95
 # The share of the draws that have each of the behaviours which a simple model of a store lacks.
 UNUSUAL_SHARE = 0.3
+# Every so many draws are of a cluster, whose tuning also has failovers and catch-ups, and so more time.
+CLUSTER_EVERY = 4
 
 
 def advice(seed: int, program: Path, directory: Path) -> list[Row]:
@@ -41,22 +43,31 @@ def advice(seed: int, program: Path, directory: Path) -> list[Row]:
         {"merge.every": draws.choice([4, 10, 20]), "chain.ms": between(20, 500)},
         {"min.entries": between(500, 20000)},
         {"quadratic.us": between(5000, 500000)},
+        {"timer.ms": between(500, 20000)},
+        {"read-only.ms": between(100, 3000), "port": "early"},
     ]
-    dials |= {"merge.every": 1, "chain.ms": 0, "min.entries": 0, "quadratic.us": 0}
+    dials |= {"merge.every": 1, "chain.ms": 0, "min.entries": 0, "quadratic.us": 0, "timer.ms": 0, "read-only.ms": 0}
+    nodes = 3 if seed % CLUSTER_EVERY == 0 else 1
+    if nodes > 1:
+        dials |= {"keeps": "all", "indexes": "yes", "reachable": "network", "failover.ms": between(300, 2000), "slow.percent": 0}
+        dials |= {"transfer.ms": between(300, 6000), "retain": between(10, 3000)}
+        unusual.append({"slow.percent": 25, "slow.ms": between(3000, 10000)})
     for behaviour in unusual:
         if draws.random() < UNUSUAL_SHARE:
             dials |= behaviour
     rto_ms, rpo_ms = between(600, 8000), between(200, 4000) if dials["keeps"] == "checkpoint" else 0
-    spec = setup.spec(dials, nodes=1, clients=3, rate=50, background={"rate": WRITE_RATE, "clients": 8})
-    report = setup.run(["tune", "spec.yaml", "--rto", f"{rto_ms}ms", "--rpo", f"{rpo_ms}ms", "--state", "1MiB", "--for", "3m"], spec, nodes=1)
+    spec = setup.spec(dials, nodes=nodes, clients=3, rate=50, background={"rate": WRITE_RATE, "clients": 8})
+    flags = ["--rto", f"{rto_ms}ms", "--rpo", f"{rpo_ms}ms", "--state", "1MiB", "--for", "3m" if nodes == 1 else "10m"]
+    report = setup.run(["tune", "spec.yaml", *flags], spec, nodes=nodes)
     restarts = [line for line in setup.truth("ready") if line["replayed"] > 0]
     # The start of a process takes longer on a busy machine, and its spread counts towards the RTO.
-    starts_ms = [line["age_ms"] - line["replay_ms"] for line in restarts]
+    starts_ms = [line["age_ms"] - line["replay_ms"] + dials["read-only.ms"] for line in restarts]
     checkpoint_ms = median([line["ms"] for line in setup.truth("checkpoint")] or [dials["checkpoint.ms"]])
     during_checkpoint = WRITE_RATE * checkpoint_ms / 1e3
 
-    def percent_of_targets(interval: int) -> float:
-        cycle = max(interval, dials["min.entries"], during_checkpoint)
+    def percent_of_targets(interval: int, retained: float) -> float:
+        by_timer = WRITE_RATE * dials["timer.ms"] / 1e3 or math.inf
+        cycle = max(min(max(interval, dials["min.entries"]), by_timer), during_checkpoint)
         logs = [percent / 100 * cycle + during_checkpoint for percent in range(101)]
         replays_ms = [log * dials["replay.us"] / 1e3 + (log / 1e3) ** 2 * dials["quadratic.us"] / 1e3 for log in logs]
         chains_ms = [chain * dials["chain.ms"] for chain in range(dials["merge.every"])]
@@ -64,16 +75,21 @@ def advice(seed: int, program: Path, directory: Path) -> list[Row]:
         shares = [recoveries_ms[int(SHARE * len(recoveries_ms))] / rto_ms]
         if rpo_ms:
             shares.append((1e3 * cycle / WRITE_RATE + checkpoint_ms) / rpo_ms)
+        if nodes > 1:
+            shares.append(dials["slow.ms" if dials["slow.percent"] else "failover.ms"] / rto_ms)
+            # A follower can rejoin only if the writes during one install fit into the longest log.
+            shares.append(WRITE_RATE * dials["transfer.ms"] / 1e3 / (retained + cycle + during_checkpoint))
         return float(100 * max(shares))
 
     found = report["summary"]["advice"]
     # An advice that is only likely leaves its targets not judged.
     is_judged = all(item["outcome"] == "passed" for item in report["conclusion"]["items"] if item["subject"] == "target")
     if found["chosen"] is not None and is_judged:
-        interval = int(report["experiment"]["variants"][found["chosen"]]["settings"]["every"])
-        return [Row("tune: advice", "%", Reading(AT_MOST, 100), percent_of_targets(interval), 0)]
+        chosen = dials | report["experiment"]["variants"][found["chosen"]]["settings"]
+        truth = percent_of_targets(int(chosen["every"]), int(chosen.get("retain", 0)))
+        return [Row("tune: advice", "%", Reading(AT_MOST, 100), truth, 0)]
     claim = Reading(AT_LEAST, 100) if found["outcome"] == "no-setting" else Reading(MISSING, None, UNSURE)
-    return [Row("tune: advice", "%", claim, percent_of_targets(MIN_INTERVAL), 0)]
+    return [Row("tune: advice", "%", claim, percent_of_targets(MIN_INTERVAL, math.inf), 0)]
 
 
 def cases(first_seed: int) -> Iterator[Case]:

@@ -250,12 +250,37 @@ def power_loss(setup: Setup) -> list[Row]:
     ]
 
 
+def second_outage(setup: Setup) -> list[Row]:
+    """Kills a leader whose return stops the service again."""
+    down_ms, return_ms = setup.dials["failover.ms"] + 800, 2 * setup.dials["catch-up.ms"]
+    schedule = [{"kind": "kill", "target": "leader", "start_ms": 2000, "duration_ms": down_ms, "pause_ms": return_ms + 3000}]
+    results = setup.run(["test", "spec.yaml"], setup.spec({"return.ms": return_ms}, schedule=schedule, time=f"{down_ms + return_ms + 5000}ms"))
+    (elected,), step = setup.truth("elected"), results["availability"]["resolution_ms"]
+    outage = Reading.exact(results["faults"][0]["rto"]["outage_ms"])
+    return [row("test: downtime with a second outage", outage, elected["gap_ms"] + return_ms, 2 * step)]
+
+
+def rejoin(setup: Setup) -> list[Row]:
+    """Tunes a cluster whose log is too short for an install, and whose checkpoints take memory for a moment."""
+    transfer_ms, retained, spike_mib = 2 * setup.dials["catch-up.ms"], 100, setup.memory["memory.mib"]
+    dials = {"indexes": "yes", "every": 100, "checkpoint.ms": 50, "retain": retained, "transfer.ms": transfer_ms, "spike.mib": spike_mib}
+    spec = setup.spec(dials | setup.memory, clients=3, rate=50, background={"rate": WRITE_RATE, "clients": 8})
+    report = setup.run(["tune", "spec.yaml", "--after", "lag", "--state", "1MiB", "--vary", "every", "--values", "100", "--for", "3m"], spec)
+    rows = {result["variant"]: result for result in report["summary"]["rows"]}
+    current, chosen = rows[0]["rejoin"], rows[report["summary"]["advice"]["chosen"]]
+    return [
+        row("tune: install", Reading.typed(current["install_s"], 1e3), transfer_ms),
+        row("tune: rate up to which a follower rejoins", Reading.typed(current["max_writes_per_s"]), 1e3 * retained / transfer_ms, unit="/s"),
+        row("tune: memory with a spike", Reading.cost(chosen, "memory", 1 / (1 << 20)), setup.memory_mib() + spike_mib, unit="MiB"),
+    ]
+
+
 def cases(seeds: list[int]) -> Iterator[Case]:
     """The quick cases are the local ones of the first seed with direct requests, and of the second through a client program."""
-    measures = [faults, stalls, compare, sweep, tune, power_loss]
+    measures = [faults, stalls, compare, sweep, tune, power_loss, second_outage, rejoin]
     for seed, client, environment, measure in itertools.product(seeds, ["direct", "program"], ["local", "ssh"], measures):
-        # What a disk loses does not depend on the client.
-        if measure is power_loss and client == "program":
+        # These do not depend on the client.
+        if measure in (power_loss, second_outage, rejoin) and client == "program":
             continue
 
         def run(program: Path, directory: Path, measure: Any, setup: tuple[int, str, str]) -> list[Row]:

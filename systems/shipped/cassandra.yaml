@@ -13,11 +13,12 @@ settings:
     one-of: [serial, quorum, one]
     help: "serial: lightweight transactions; else plain reads and writes, of which the latest timestamp wins (cas is always a transaction)"
   sync: {default: periodic, one-of: [periodic, batch], help: "the commit log is synced every 10 s, or before each acknowledgement"}
-  commitlog.bytes: {default: 67108864, stock: 8589934592, from: 4194304, to: 68719476736, means: interval-bytes, help: size of the commit log at which memtables are flushed}
+  commitlog.bytes: {default: 67108864, stock: 8589934592, from: 4194304, to: 68719476736, means: interval-bytes, whichever-first: true, help: size of the commit log at which memtables are flushed}
   segment.mib: {default: 2, stock: 32, from: 1, to: 2047, help: size of a segment of the commit log}
-  flush.seconds: {default: 3600, from: 1, to: 86400, means: interval-seconds, help: seconds between two flushes of a table's memtable}
+  flush.seconds: {default: 3600, stock: never, keep-default: true, from: 1, to: 86400, means: interval-seconds, whichever-first: true, help: seconds between two flushes of a table's memtable}
   jit.tier: {default: 1, stock: 4, one-of: [1, 4], help: "highest tier of Java's compiler: 1 takes the least CPU time for each restart"}
-  heap.mib: {default: 512, from: 256, to: 1000000, help: heap size of each server}
+  gc: {default: Serial, stock: G1, keep-default: true, one-of: [Serial, Parallel, G1], help: "Java's garbage collector: Serial starts fastest"}
+  heap.mib: {default: 512, stock: a share of the memory, keep-default: true, from: 256, to: 1000000, help: heap size of each server}
   # Each backup starts Java on every node, and each restore starts the cluster.
   backup.seconds: {default: 30, from: 1, to: 86400, help: "seconds between two backups; if it is set, backups are taken even without `lose-everything`"}
   backup.verify: {default: last, one-of: [all, last], help: "the backups that are restored after the run: all, or the last one and those that faults have used"}
@@ -49,7 +50,7 @@ server:
         <root level="INFO"><appender-ref ref="out"/></root>
       </configuration>
     java.args: |
-      -XX:+UseSerialGC -XX:TieredStopAtLevel={set.jit.tier} -XX:-UsePerfData -Xms128m -Xmx{set.heap.mib}m
+      -XX:+Use{set.gc}GC -XX:TieredStopAtLevel={set.jit.tier} -XX:-UsePerfData -Xms128m -Xmx{set.heap.mib}m
       "-Djava.io.tmpdir={dir}/tmp" "-Duser.home={dir}/tmp" "-Djna.tmpdir={dir}/tmp"
       --add-exports=java.base/jdk.internal.misc=ALL-UNNAMED
       --add-exports=java.management.rmi/com.sun.jmx.remote.internal.rmi=ALL-UNNAMED

@@ -26,6 +26,13 @@ settings:
     to: 10000000
     try: [100000]
     help: log entries that a server keeps after a snapshot, for its followers (raft_trailing_logs)
+  # A removed server returns as a non-voter, so the next fault would take the majority.
+  cleanup-dead-servers:
+    default: false
+    stock: true
+    keep-default: true
+    one-of: [false, true]
+    help: whether autopilot removes a server that has been away for about ten seconds
   raft.multiplier: {default: 1, stock: 5, from: 1, to: 10, help: factor of all Raft timeouts (raft_multiplier)}
 
 server:
@@ -46,6 +53,7 @@ server:
     - -hcl=raft_snapshot_interval="{set.snapshot.interval.ms}ms"
     - -hcl=raft_trailing_logs={set.trailing.logs}
     - -hcl=performance {{ raft_multiplier={set.raft.multiplier} }}
+    - -hcl=autopilot {{ cleanup_dead_servers={set.cleanup-dead-servers} }}
     # The servers contact nothing outside the cluster.
     - -hcl=disable_update_check=true
     - -hcl=ports {{ dns=-1, serf_wan=-1 }}
@@ -75,6 +83,7 @@ server:
 
 snapshots:
   installed: ["Installed remote snapshot"]
+  retains: "{set.trailing.logs} entries"
 
 cluster:
   quorum: majority

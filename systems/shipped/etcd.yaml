@@ -18,7 +18,7 @@ settings:
     help: reads are served from each server's own state, which may be stale
   heartbeat.ms: {default: 50, stock: 100, from: 1, to: 10000, help: time between two heartbeats of the leader}
   election.ms: {default: 500, stock: 1000, from: 10, to: 50000, try: [1000], help: time without a heartbeat before a follower starts an election}
-  quota.bytes: {default: 2147483648, from: 1048576, help: size of the database at which etcd refuses writes}
+  quota.bytes: {default: 2147483648, from: 1048576, means: capacity-bytes, help: size of the database at which etcd refuses writes}
   # An empty value leaves these to etcd.
   pre-vote: {default: "", draw: [true, false], help: "whether a server asks for votes before it raises its term; on by default from 3.5"}
   batch.interval: {default: "", draw: [10ms, 2s], help: maximum time between two commits of the database}
@@ -89,6 +89,10 @@ server:
   transfer:
     post: /v3/maintenance/transfer-leadership
     body: {targetID: "{target.id}"}
+
+snapshots:
+  retains: 5000 entries
+  holds-log-for: 30s
 
 # Replaces a member as the manual describes: remove it, add a learner, and promote the learner once it has caught up.
 members:

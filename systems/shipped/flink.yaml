@@ -22,7 +22,10 @@ settings:
   backend: {default: hashmap, one-of: [hashmap, rocksdb], try: [rocksdb], help: where the state is kept}
   incremental: {default: false, one-of: [false, true], help: checkpoints of rocksdb hold only new files}
   heartbeat.ms: {default: 1000, stock: 10000, from: 100, to: 10000, help: "time between two heartbeats"}
+  heartbeat-timeout.seconds: {default: 12, stock: 50, keep-default: true, from: 1, to: 3600, help: silence after which a task manager or a job manager counts as lost}
+  session.seconds: {default: 10, stock: 60, keep-default: true, from: 1, to: 3600, help: "timeout of a job manager's session with ZooKeeper, after which another one takes over"}
   jit.tier: {default: 1, stock: 4, one-of: [1, 4], help: "highest tier of Java's compiler: 1 takes the least CPU time for each restart"}
+  gc: {default: Serial, stock: G1, keep-default: true, one-of: [Serial, Parallel, G1], help: "Java's garbage collector: Serial starts fastest"}
   heap.mib: {default: 256, from: 256, to: 1000000, help: heap size of each job manager and task manager}
   backup.seconds: {default: 30, from: 1, to: 86400, help: "seconds between two backups; if it is set, backups are taken even without `lose-everything`"}
 
@@ -30,7 +33,7 @@ server:
   jar: ["{set.home}/lib/flink-dist*.jar"]
   files:
     java.args: |
-      -XX:+UseSerialGC -XX:TieredStopAtLevel={set.jit.tier} -XX:-UsePerfData -Xms64m -Xmx{set.heap.mib}m
+      -XX:+Use{set.gc}GC -XX:TieredStopAtLevel={set.jit.tier} -XX:-UsePerfData -Xms64m -Xmx{set.heap.mib}m
       "-Djava.io.tmpdir={dir}/tmp" -Dlog4j.configurationFile=log4j.properties
       --add-opens=java.base/java.lang=ALL-UNNAMED
       --add-opens=java.base/java.net=ALL-UNNAMED
@@ -64,7 +67,7 @@ server:
       high-availability.storageDir: "file://{shared}/ha"
       high-availability.jobmanager.port: 6123
       high-availability.zookeeper.quorum: "{quorum}"
-      high-availability.zookeeper.client.session-timeout: 10s
+      high-availability.zookeeper.client.session-timeout: {set.session.seconds}s
       high-availability.zookeeper.client.retry-wait: 500ms
       high-availability.zookeeper.client.max-retry-attempts: 29
       high-availability.zookeeper.client.tolerate-suspended-connections: true
@@ -87,7 +90,7 @@ server:
       cluster.registration.error-delay: 1s
       cluster.registration.refused-registration-delay: 1s
       heartbeat.interval: {set.heartbeat.ms}ms
-      heartbeat.timeout: 12s
+      heartbeat.timeout: {set.heartbeat-timeout.seconds}s
       restart-strategy.type: fixed-delay
       restart-strategy.fixed-delay.delay: 1s
       restart-strategy.fixed-delay.attempts: 1000000

@@ -10,9 +10,12 @@ cluster: {restart: all-nodes}
 settings:
   snapshot-isolation:
     default: true
+    # Before MariaDB 11.6.
+    stock: false
+    keep-default: true
     one-of: [true, false]
     help: "innodb_snapshot_isolation, which needs MariaDB 10.11.8 or newer; false: a transaction may overwrite what was committed after it had read; true: updates may still be lost between servers"
-  sync-wait: {default: 1, one-of: [0, 1], help: "wsrep_sync_wait; 0: reads don't wait for what other servers have committed"}
+  sync-wait: {default: 1, stock: 0, keep-default: true, one-of: [0, 1], help: "wsrep_sync_wait; 0: reads don't wait for what other servers have committed"}
   flush: {default: 1, one-of: [0, 1, 2], help: "innodb_flush_log_at_trx_commit; 1: each commit is synced"}
   buffer-pool.mib: {default: 64, stock: 128, from: 8, to: 1000000, help: innodb_buffer_pool_size}
   redo-log.mib: {default: 16, stock: 96, from: 4, to: 1000000, help: innodb_log_file_size}

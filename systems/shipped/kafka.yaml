@@ -16,9 +16,11 @@ settings:
   recovery.threads: {default: 2, from: 1, to: 256, help: "threads that check logs after a crash, one partition each (num.recovery.threads.per.data.dir)"}
   metadata.snapshot.bytes: {default: 20971520, from: 65536, to: 10000000000, means: interval-bytes, help: "metadata log between two KRaft snapshots (metadata.log.max.record.bytes.between.snapshots)"}
   load: {default: partition, one-of: [partition, partitions, metadata], help: "where the prefill, the background load and probes write: to one partition, to all eight, or client quotas to the KRaft log"}
-  session.ms: {default: 4000, stock: 9000, from: 1000, to: 600000, try: [9000], help: "silence after which a broker is fenced or out of sync; Kafka's own defaults are 9000 and 30000"}
+  session.ms: {default: 4000, stock: 9000, from: 1000, to: 600000, try: [9000], help: "silence after which a broker is fenced"}
+  replica-lag.ms: {default: 4000, stock: 30000, from: 1000, to: 600000, help: "time after which a replica that has not caught up is out of sync (replica.lag.time.max.ms)"}
   heartbeat.ms: {default: 500, stock: 2000, from: 50, to: 600000, help: time between two heartbeats of a broker}
   jit.tier: {default: 1, stock: 4, one-of: [1, 4], help: "highest tier of Java's compiler: 1 takes the least CPU time for each restart"}
+  gc: {default: Serial, stock: G1, keep-default: true, one-of: [Serial, Parallel, G1], help: "Java's garbage collector: Serial starts fastest"}
   heap.mib: {default: 256, stock: 1024, from: 128, to: 1000000, help: heap size of each server}
 
 server:
@@ -43,10 +45,10 @@ server:
       auto.leader.rebalance.enable=false
       broker.heartbeat.interval.ms={set.heartbeat.ms}
       broker.session.timeout.ms={set.session.ms}
-      replica.lag.time.max.ms={set.session.ms}
+      replica.lag.time.max.ms={set.replica-lag.ms}
       initial.broker.registration.timeout.ms=240000
     java.args: |
-      -XX:+UseSerialGC -XX:TieredStopAtLevel={set.jit.tier} -XX:-UsePerfData -Xms64m -Xmx{set.heap.mib}m
+      -XX:+Use{set.gc}GC -XX:TieredStopAtLevel={set.jit.tier} -XX:-UsePerfData -Xms64m -Xmx{set.heap.mib}m
       -Dlog4j2.level=INFO -Dorg.slf4j.simpleLogger.showDateTime=true
   lists:
     voters: {each: "{peer.number}@{peer:9093}"}

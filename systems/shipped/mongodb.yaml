@@ -8,8 +8,9 @@ defaults: {nodes: 3, rate: 100, clients: 9, prefill: 64KiB, min_ops: 100, probe_
 
 settings:
   checkpoint.seconds: {default: 5, stock: 60, from: 1, to: 3600, means: interval-seconds, help: "time between two checkpoints (syncdelay)"}
+  cache.gb: {default: "0.25", stock: about half of the memory, keep-default: true, help: "size of WiredTiger's cache"}
   oplog.mib: {default: 16, stock: 990, from: 1, to: 1024, help: size of the oplog}
-  reads: {default: linearizable, one-of: [linearizable, majority, local], help: the read concern; the other two allow stale reads}
+  reads: {default: linearizable, stock: local, keep-default: true, one-of: [linearizable, majority, local], help: the read concern; the other two allow stale reads}
   w: {default: majority, one-of: [majority, 1], help: "the write concern; with 1, a failover may roll writes back"}
 
 server:
@@ -24,7 +25,7 @@ server:
     - --quiet
     - --oplogSize={set.oplog.mib}
     - --syncdelay={set.checkpoint.seconds}
-    - --wiredTigerCacheSizeGB=0.25
+    - --wiredTigerCacheSizeGB={set.cache.gb}
     - --setParameter=diagnosticDataCollectionEnabled=false
   lists:
     members: {each: "{peer:27017}"}

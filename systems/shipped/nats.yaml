@@ -13,6 +13,7 @@ settings:
   compression: {default: none, one-of: [none, s2], draw: [none, s2], help: how full blocks of messages are compressed (NATS 2.10 and newer)}
   push-consumer: {default: false, one-of: [false, true], draw: [true], help: adds a slow task for a push consumer with flow control}
   encryption: {default: none, one-of: [none, chacha, aes], draw: [none, chacha, aes], help: how the files are encrypted}
+  max-file.bytes: {default: 1000000000, from: 67108864, means: capacity-bytes, help: "max_file: size of the streams at which a server refuses writes"}
   catch-up.bytes: {default: 64MB, draw: [64KB], help: "max_outstanding_catchup: how much a server sends to lagging replicas before it waits for them"}
   duplicates.ms: {default: 120000, from: 100, to: 3600000, draw: [500], help: how long the stream remembers the id of a message}
   metadata-snapshots: {default: rare, one-of: [rare, frequent], draw: [frequent], draw-since: "2.14", help: "frequent: the log of the metadata is compacted from two entries on"}
@@ -25,7 +26,7 @@ server:
       listen: "{addr:4222}"
       http: "{addr:8222}"
       jetstream {{
-        store_dir: "{data}", max_mem: 64M, max_file: 1G, max_outstanding_catchup: {set.catch-up.bytes}
+        store_dir: "{data}", max_mem: 64M, max_file: {set.max-file.bytes}, max_outstanding_catchup: {set.catch-up.bytes}
         include "sync-{set.sync}.conf", include "{set.encryption}.conf", include "{set.metadata-snapshots}.conf"
       }}
       {clustering}

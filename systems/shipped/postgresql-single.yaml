@@ -8,11 +8,11 @@ port: 5432
 defaults: {nodes: 1}
 
 settings:
-  max_wal_size: {default: 1073741824, line: "max_wal_size = {value|mib}MB", from: 33554432, to: 1000000000000, means: interval-bytes, help: bytes of WAL by which a checkpoint is complete}
-  checkpoint_timeout: {default: 300, line: "checkpoint_timeout = {value}s", from: 30, to: 86400, means: interval-seconds, help: seconds between two checkpoints}
+  max_wal_size: {default: 1073741824, line: "max_wal_size = {value|mib}MB", from: 33554432, to: 1000000000000, means: interval-bytes, whichever-first: true, help: bytes of WAL by which a checkpoint is complete}
+  checkpoint_timeout: {default: 300, line: "checkpoint_timeout = {value}s", from: 30, to: 86400, means: interval-seconds, whichever-first: true, help: seconds between two checkpoints}
   shared_buffers: {default: 128MB, help: size of the buffer pool}
   synchronous_commit: {default: "on", one-of: ["on", "off"], help: whether a commit waits until its WAL is synced}
-  isolation: {default: serializable, one-of: [serializable, repeatable read, read committed], help: isolation level of all transactions}
+  isolation: {default: serializable, stock: read committed, keep-default: true, one-of: [serializable, repeatable read, read committed], help: isolation level of all transactions}
 
 server:
   paths: ["/usr/lib/postgresql/*/bin"]

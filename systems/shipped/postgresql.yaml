@@ -6,9 +6,9 @@ package: patroni postgresql etcd-server
 port: 5432
 
 settings:
-  isolation: {default: serializable, one-of: [serializable, repeatable read, read committed], help: isolation level of all transactions}
+  isolation: {default: serializable, stock: read committed, keep-default: true, one-of: [serializable, repeatable read, read committed], help: isolation level of all transactions}
   reads: {default: primary, one-of: [primary, any], help: "any: standbys serve reads too, from what they have received so far; not with isolation=serializable"}
-  synchronous: {default: true, one-of: [true, false], help: a commit waits until a standby has it}
+  synchronous: {default: true, stock: false, keep-default: true, one-of: [true, false], help: a commit waits until a standby has it}
   ttl.seconds: {default: 20, stock: 30, from: 1, to: 3600, help: time after which Patroni replaces a silent primary}
   loop-wait.seconds: {default: 2, stock: 10, from: 1, to: 3600, help: time between two checks by Patroni}
   retry-timeout.seconds: {default: 4, stock: 10, from: 1, to: 3600, help: time for which Patroni retries a request}

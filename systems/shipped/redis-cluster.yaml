@@ -8,6 +8,7 @@ port: 6379
 settings:
   appendonly: {default: "yes", stock: "no", one-of: ["yes"], help: "the append-only file, which this description depends on; see redis-rdb for a server without it"}
   appendfsync: {default: everysec, one-of: [always, everysec, "no"], help: when the append-only file is synced}
+  save: {default: "", stock: "3600 1 300 100 60 10000", keep-default: true, help: "when an RDB snapshot is written, besides the append-only file; empty: never"}
   node-timeout.ms: {default: 1000, stock: 15000, from: 100, to: 600000, help: time without a response before a server is considered down}
   repl-diskless-sync-delay: {default: 0, stock: 5, from: 0, to: 600, help: seconds that a master waits for more replicas before it sends a snapshot}
   wait: {default: 0, from: 0, to: 1, help: "replicas that must have a write before the client considers it successful, using WAIT"}
@@ -21,7 +22,7 @@ server:
       protected-mode no
       appendonly {set.appendonly}
       appendfsync {set.appendfsync}
-      save ""
+      save "{set.save}"
       repl-diskless-sync-delay {set.repl-diskless-sync-delay}
       crash-memcheck-enabled no
       cluster-enabled yes

@@ -18,6 +18,8 @@ settings:
   snapshot.wal.bytes: {default: 4194304, from: 1, draw: [65536, 4194304], help: size of SQLite's write-ahead log at which a snapshot is due}
   reads:
     default: strong
+    stock: weak
+    keep-default: true
     one-of: [strong, linearizable, weak, none]
     help: "strong: through the log; linearizable: the leader first contacts a quorum; weak (the leader's own state) and none (any server's) may be stale"
   forward.timeout.ms: {default: 30000, from: 1, to: 3600000, help: how long a follower waits for the leader to respond to a forwarded request}

@@ -5,7 +5,7 @@ package: zookeeper default-jre-headless python3
 port: 2181
 
 settings:
-  reads: {default: sync, one-of: [sync, local], help: "local: each server reads its own state, which may be stale; sync: it first catches up with its leader, which asks no quorum and may just have been replaced"}
+  reads: {default: sync, stock: local, keep-default: true, one-of: [sync, local], help: "local: each server reads its own state, which may be stale; sync: it first catches up with its leader, which asks no quorum and may just have been replaced"}
   snap.count: {default: 1000, line: "snapCount={value}", from: 2, to: 10000000, help: "snapCount: a snapshot is written after half to all of this many log entries, at random", means: interval-entries}
   tick.ms: {default: 500, stock: 2000, from: 50, to: 60000, help: "tickTime: the unit of all timeouts"}
   init-limit: {default: 20, stock: 10, from: 1, to: 10000, help: "initLimit: ticks in which a follower must connect and catch up"}

@@ -1,6 +1,6 @@
 //! The settings of a store, which `--set key=value` changes, and which experiments and explorations vary.
 
-use crate::{IntervalSetting, System};
+use crate::{IntervalSetting, Retention, System};
 use serde::Serialize;
 use std::time::Duration;
 
@@ -17,12 +17,18 @@ pub trait Configuration: Send + Sync {
     fn stock_value(&self, name: &str) -> Option<String>;
     /// Returns whether this value of a setting must be kept out of reports.
     fn is_secret(&self, name: &str, value: &str) -> bool;
-    /// Returns whether a setting allows only one value, because the adapter depends on it.
+    /// Returns whether a setting keeps our default among the stock values, because the adapter or its checks depend on it.
     fn is_fixed(&self, name: &str) -> bool;
     /// Returns a value of a setting as the store's own configuration has it, such as `--snapshot-count=10000`.
     fn config_line(&self, name: &str, value: &str) -> Option<String>;
     /// Returns the settings that control the interval of automatic checkpoints, the most common one first.
     fn intervals(&self) -> Vec<IntervalSetting>;
+    /// Returns those intervals of which the first to be reached starts a checkpoint.
+    fn triggers(&self) -> Vec<IntervalSetting>;
+    /// Returns how much of its log a leader keeps with the present settings, if that is known.
+    fn retention(&self) -> Option<Retention>;
+    /// Returns the setting that limits the size of the data, and its present value in bytes.
+    fn capacity(&self) -> Option<(&'static str, u64)>;
     /// Returns other settings that may affect recovery time, each with the values that are worth trying.
     fn recovery_settings(&self) -> Vec<(&'static str, Vec<String>)>;
     /// Returns settings with the values that an exploration draws, such as small sizes that make a log roll over often.
@@ -44,7 +50,7 @@ pub struct Deviation {
     pub key: &'static str,
     pub value: String,
     pub stock: String,
-    /// Whether the stock value cannot be chosen.
+    /// Whether it keeps its default when the others get their stock values.
     pub is_fixed: bool,
 }
 
@@ -81,6 +87,22 @@ impl dyn System + '_ {
         self.configuration()
             .map(Configuration::intervals)
             .unwrap_or_default()
+    }
+
+    /// Returns the other intervals that start the same checkpoints as the interval `key`.
+    pub fn other_triggers(&self, key: &str) -> Vec<IntervalSetting> {
+        let triggers = self.configuration().map(Configuration::triggers);
+        let (own, others): (Vec<_>, Vec<_>) =
+            (triggers.into_iter().flatten()).partition(|trigger| trigger.key == key);
+        if own.is_empty() { Vec::new() } else { others }
+    }
+
+    pub fn retention(&self) -> Option<Retention> {
+        self.configuration()?.retention()
+    }
+
+    pub fn capacity(&self) -> Option<(&'static str, u64)> {
+        self.configuration()?.capacity()
     }
 
     pub fn recovery_settings(&self) -> Vec<(&'static str, Vec<String>)> {

@@ -65,6 +65,8 @@ pub trait Disk: Send + Sync {
     fn set_filesystem(&self, filesystem: Filesystem, seed: u64) -> Result<()>;
     /// Makes the disk sync after each operation at these points, as if the store did.
     fn add_syncs(&self, points: &[Point]) -> Result<()>;
+    /// Limits the bytes per second, and delays each read and sync.
+    fn throttle(&self, bytes_per_s: Option<u64>, latency: Duration) -> Result<()>;
     /// Stops passing syncs on to the real disk, if that cannot lose power.
     fn skip_real_syncs(&self);
     /// Makes all name operations so far durable.
@@ -115,6 +117,21 @@ pub async fn add_syncs(environment: &dyn Environment, points: Vec<Point>) -> Res
     crate::blocking::spawn(move || disks.iter().try_for_each(|disk| disk.add_syncs(&points)))
         .await
         .map_err(|error| Error::Failed(format!("add syncs to the disks: {error}")))?
+}
+
+/// Calls [`Disk::throttle`] on every simulated disk of an environment.
+pub async fn throttle(
+    environment: &dyn Environment,
+    (bytes_per_s, latency): (Option<u64>, Duration),
+) -> Result<()> {
+    let disks = disks(environment);
+    crate::blocking::spawn(move || {
+        disks
+            .iter()
+            .try_for_each(|disk| disk.throttle(bytes_per_s, latency))
+    })
+    .await
+    .map_err(|error| Error::Failed(format!("limit the disks: {error}")))?
 }
 
 fn disks(environment: &dyn Environment) -> Vec<Arc<dyn Disk>> {
@@ -203,6 +220,11 @@ impl Disk for faultfs::Disk {
 
     fn finish_setup(&self) -> Result<()> {
         self.finish_setup();
+        Ok(())
+    }
+
+    fn throttle(&self, bytes_per_s: Option<u64>, latency: Duration) -> Result<()> {
+        self.throttle(bytes_per_s, latency);
         Ok(())
     }
 

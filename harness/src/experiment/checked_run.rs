@@ -89,12 +89,13 @@ impl Runs<'_> {
                 .cell(trial.cell)
                 .is_some_and(|cell| cell.method == Method::Check)
             {
-                // Such a restart is warm, and has a smaller state, so it is no sample of the crash trials' figure.
+                // Such a restart is warm, and has a smaller state, so it is no sample of the crash trials' figure. A loop counts anyway.
+                let has_loop = trial.value(Metric::Loops).is_some();
                 trial.samples.retain_mut(|sample| {
                     if sample.metric == Metric::Rto {
                         sample.metric = Metric::CheckedRto;
                     }
-                    matches!(sample.metric, Metric::CheckedRto | Metric::WritesAtStake)
+                    has_loop || matches!(sample.metric, Metric::CheckedRto | Metric::WritesAtStake)
                 });
             }
         }

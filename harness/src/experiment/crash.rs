@@ -40,11 +40,11 @@ pub use catch_up::Absence;
 pub use observe::largest;
 pub use power_loss::{Crash, Crashed, Loss, Moment};
 pub use rehearsal::Overrun;
-pub(crate) use source::make_private;
 pub use tail::{Fill, FilledLog, Tail, Writer};
 
 use crate::exit::{At as _, Failure, Result};
 use crate::progress::Progress;
+use crate::run::data::MIN_BYTES_PER_S;
 use crate::run::load::background;
 use crate::run::load::prefill::{VALUE, Writes};
 use crate::run::prepare::ValidatedTest;
@@ -77,8 +77,6 @@ const RETRY_TIME: Duration = Duration::from_secs(60);
 const WRITES_TO_START: u64 = 2;
 /// A cluster is idle when it writes less than this many bytes in this time.
 const IDLE: (u64, Duration) = (64 << 10, Duration::from_millis(400));
-/// Timeouts allow for a store that processes its state this slowly.
-const MIN_BYTES_PER_S: u64 = 4 << 20;
 
 pub struct Restarts {
     /// `None` only while it is being replaced.
@@ -352,6 +350,12 @@ impl Restarts {
         Ok(())
     }
 
+    /// Limits the links between the servers as a spec says.
+    pub fn limit_links(&self, checked: &ValidatedTest) -> Result<()> {
+        let mut links = checked.spec.link.iter();
+        links.try_for_each(|link| link.apply(self.environment().as_ref()))
+    }
+
     /// Starts a new cluster on empty nodes.
     pub async fn deploy(&self, system: &dyn System) -> Result<()> {
         let nodes = self.directory.join("nodes");
@@ -412,6 +416,7 @@ pub fn overwrites(checked: &ValidatedTest, count: u64, seed: u64) -> Writes {
             _ => background::keys(&load, spec.prefill),
         },
         seed,
+        skew: load.skew,
         bytes: load.value.0 as usize,
         clients: load.clients,
         is_bulk: true,

@@ -13,6 +13,7 @@ pub(crate) mod sweep;
 pub(crate) mod tune;
 
 use crate::exit::{Failure, Result};
+use crate::run::environment::{machine, tunnel};
 use crate::run::prepare::ValidatedTest;
 use crate::run::session::Session;
 use crate::series::ConsecutiveErrors;
@@ -56,6 +57,11 @@ pub(crate) trait Measure {
         until: Option<Instant>,
     ) -> Result<Option<Vec<Trial>>>;
 
+    /// Changes the variants or the cells in the light of the trials so far, and stores the experiment if it does.
+    fn adapt(&mut self, _experiment: &mut Experiment) -> Result<()> {
+        Ok(())
+    }
+
     /// Returns whether the cells get another round, once all have their samples and `left_s` seconds remain.
     fn wants_another_round(&mut self, _experiment: &Experiment, _left_s: f64) -> Result<bool> {
         Ok(false)
@@ -72,7 +78,9 @@ pub(crate) async fn run(
     until: Option<Instant>,
 ) -> Result<End> {
     let mut machine_failures = ConsecutiveErrors::default();
+    let mut busy_machine = machine::busy_remark();
     loop {
+        measure.adapt(experiment)?;
         let start = Instant::now();
         let left_s = until.map_or(f64::INFINITY, |until| {
             until.saturating_duration_since(start).as_secs_f64()
@@ -128,13 +136,14 @@ pub(crate) async fn run(
             return Ok(End::Early);
         };
         record(store, experiment, measured, start)?;
-        if let Some(remark) = crate::run::environment::tunnel::first_remark()
-            && !experiment.remarks.iter().any(|earlier| earlier == remark)
-        {
-            experiment.remarks.push(remark.to_owned());
-            store
-                .map(|store| store.write_header(experiment))
-                .transpose()?;
+        let broken_tunnel = tunnel::first_remark().map(str::to_owned);
+        for remark in busy_machine.take().into_iter().chain(broken_tunnel) {
+            if !experiment.remarks.contains(&remark) {
+                experiment.remarks.push(remark);
+                store
+                    .map(|store| store.write_header(experiment))
+                    .transpose()?;
+            }
         }
     }
 }
@@ -200,14 +209,8 @@ pub(crate) fn record(
 
 /// Adds what only the system knows: its lines of configuration, and its deviations from stock. `current` has no varied setting changed.
 pub(crate) fn describe(experiment: &mut Experiment, current: &ValidatedTest) {
-    let configuration = current.system.configuration();
-    for variant in &mut experiment.variants {
-        let lines = variant
-            .settings
-            .iter()
-            .filter_map(|(key, value)| configuration?.config_line(key, value));
-        variant.config_lines = lines.collect();
-    }
+    add_config_lines(experiment, current);
+    experiment.conditions.extend(current.spec.conditions());
     let varied = experiment.varied();
     let deviations = current.system.deviations().into_iter();
     experiment.deviations = deviations
@@ -219,6 +222,17 @@ pub(crate) fn describe(experiment: &mut Experiment, current: &ValidatedTest) {
         results::amounts::assigned(&current.settings(), ", "),
     ));
     note_debug_build(experiment);
+}
+
+pub(crate) fn add_config_lines(experiment: &mut Experiment, current: &ValidatedTest) {
+    let configuration = current.system.configuration();
+    for variant in &mut experiment.variants {
+        let lines = variant
+            .settings
+            .iter()
+            .filter_map(|(key, value)| configuration?.config_line(key, value));
+        variant.config_lines = lines.collect();
+    }
 }
 
 /// Returns why a trial cannot mount simulated disks in this environment, if that is so.

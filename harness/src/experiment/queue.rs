@@ -52,6 +52,7 @@ pub(crate) fn due(experiment: &Experiment) -> Vec<Task> {
             .cells
             .iter()
             .filter(|cell| !experiment.has_given_up(cell.variant))
+            .filter(|cell| !experiment.is_ruled_out(cell.variant))
             .flat_map(|cell| remaining(experiment, cell, experiment.wanted_samples(cell))),
     );
     tasks.extend(deciding(experiment, &tasks));
@@ -76,7 +77,7 @@ pub(crate) fn remaining_s(experiment: &Experiment) -> f64 {
 /// The position of a task in the queue.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Turn {
-    /// A doubt about a verdict is settled before anything else.
+    /// A doubt about a verdict is settled before anything else, and so is a question that may change the plan.
     is_routine: bool,
     /// The round, except that a tuning's runs repeat their cells together, after the last planned round of crashes.
     stage: u32,
@@ -104,8 +105,9 @@ fn turn(experiment: &Experiment, task: &Task, random: Option<usize>) -> Turn {
     let is_run =
         !experiment.is_comparison() && cell.is_some_and(|cell| cell.method != Method::Crash);
     let is_joined = is_run && task.number > 1 && experiment.budget_s.is_some();
+    let goes_first = task.number == 1 && cell.is_some_and(|cell| cell.goes_first);
     Turn {
-        is_routine: !(is_next && awaits_own_run(experiment, task.cell)),
+        is_routine: !(goes_first || is_next && awaits_own_run(experiment, task.cell)),
         stage: if is_joined {
             task.number.max(MIN_SAMPLES)
         } else {
@@ -221,7 +223,40 @@ fn deciding(experiment: &Experiment, planned: &[Task]) -> Vec<Task> {
             MAX_SAMPLES.min(experiment.sample_count(cell) + 1),
         )
     });
-    tasks.chain(checks).collect()
+    let tasks = Vec::from_iter(tasks.chain(checks));
+    if !tasks.is_empty() || !planned.is_empty() {
+        return tasks;
+    }
+    confirming(experiment, &summary)
+}
+
+/// Returns one more task for each time that a target of the advised variant applies to. It gets what is left of the budget.
+fn confirming(experiment: &Experiment, summary: &Summary) -> Vec<Task> {
+    let Some(row) = summary
+        .advice
+        .chosen
+        .and_then(|variant| summary.row(variant))
+    else {
+        return Vec::new();
+    };
+    // More samples of a shorter log would not confirm a prediction.
+    let is_sampled = |cell: &&Cell| {
+        let mut targets = row.targets.iter();
+        cell.variant == row.variant
+            && cell.method != Method::Check
+            && targets
+                .any(|target| target.fault == Some(cell.fault) && target.reading.is_measured())
+    };
+    if experiment.tuning.is_none() || !summary.violations.is_empty() {
+        return Vec::new();
+    }
+    let cells = experiment.cells.iter().filter(is_sampled);
+    cells
+        .flat_map(|cell| {
+            let wanted = MAX_SAMPLES.min(experiment.sample_count(cell) + cell.per_trial);
+            remaining(experiment, cell, wanted)
+        })
+        .collect()
 }
 
 /// Returns whether a check has had one slow recovery that the answer depends on.
@@ -233,6 +268,7 @@ fn is_doubted(experiment: &Experiment, summary: &Summary, cell: &Cell) -> bool {
         .into_iter()
         .flat_map(|row| &row.targets);
     cell.method == Method::Check
+        && !experiment.is_ruled_out(cell.variant)
         && may_decide
         && targets.any(|target| {
             target.fault == Some(cell.fault) && target.doubt == Some(Doubt::OneCheckedRun)

@@ -431,6 +431,7 @@ fn draw_background(
                 clients: 2,
                 value,
                 keys: BULK_KEYS,
+                skew: None,
             })
         }
         Writes::Heavy => Some(Background {
@@ -438,6 +439,7 @@ fn draw_background(
             clients: HEAVY_CLIENTS,
             value: limited(HEAVY_VALUE_BYTES),
             keys: BACKGROUND_KEYS,
+            skew: None,
         }),
         // Large values make log records span sectors, and make snapshots and their transfers take many writes.
         _ if wants_large_values => Some(Background {
@@ -445,6 +447,7 @@ fn draw_background(
             clients: 2,
             value: limited(stream.between(600, 3_000)),
             keys: BACKGROUND_KEYS,
+            skew: None,
         }),
         _ => None,
     }

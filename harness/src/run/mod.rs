@@ -8,6 +8,7 @@
 
 pub(crate) mod checks;
 mod crash_points;
+pub(crate) mod data;
 pub(crate) mod environment;
 pub(crate) mod episodes;
 mod faults;
@@ -18,6 +19,7 @@ mod plan;
 pub mod prepare;
 pub(crate) mod profile;
 pub(crate) mod record;
+pub(crate) mod replication;
 pub mod servers;
 pub mod session;
 mod upgrade;
@@ -167,6 +169,9 @@ async fn begin(
     directory: &RunDir,
     progress: &Progress,
 ) -> Result<(SavedSpec, Arc<nemesis::ProcessJournal>)> {
+    if prepared.spec.data.is_some() {
+        data::make_private(directory.path())?;
+    }
     let mut stored = prepared.stored(directory)?;
     describe_machines(prepared, &mut stored).await;
     if let Some(description) = systems::registry::described(&prepared.spec.system)? {
@@ -229,6 +234,7 @@ async fn deploy(
         progress.note(why)
     })
     .await?;
+    data::load(prepared, processes, progress).await?;
     testbed::disk::finish_setup(environment.as_ref()).await?;
     filesystem::apply(prepared).await
 }

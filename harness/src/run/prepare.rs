@@ -236,7 +236,10 @@ async fn provision(
     nemesis::check(kinds, &capabilities, system)?;
     crash_points::trace_functions(environment, system, spec, explorer)?;
     let nodes = environment.nodes();
-    if nemesis::need_disks(kinds, system) || crash_points::are_scheduled(spec) {
+    if nemesis::need_disks(kinds, system)
+        || crash_points::are_scheduled(spec)
+        || spec.disk_speed.is_some()
+    {
         let mounting = nodes.iter().map(|node| async {
             let data = systems::data_dir(node.as_ref());
             node.mount_disk(&data).await
@@ -283,6 +286,20 @@ impl PreparedRun {
             .iter()
             .any(|fault| fault.traits().rolls_back)
             && !self.system.restores_itself()
+    }
+
+    /// Applies the spec's `link` and `disk_speed`.
+    pub(super) async fn limit_links_and_disks(&self) -> Result<()> {
+        let Some(environment) = self.environment.as_deref() else {
+            return Ok(());
+        };
+        if let Some(link) = &self.spec.link {
+            link.apply(environment)?;
+        }
+        if let Some(speed) = self.spec.disk_speed {
+            testbed::disk::throttle(environment, speed.limits()).await?;
+        }
+        Ok(())
     }
 
     pub fn nodes(&self) -> Vec<NodeId> {

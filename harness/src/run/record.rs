@@ -55,6 +55,11 @@ impl PreparedRun {
         if let Binary::Named(path) = &self.binary {
             repeat += &format!(" --binary {}", absolute_argument(path));
         }
+        let replication = if spec.schedule.iter().all(|fault| fault.settings.is_empty()) {
+            super::replication::conditions(&spec, self.system.as_ref())
+        } else {
+            None
+        };
         let run = Run {
             name: spec.name.clone(),
             seed: self.seed,
@@ -91,6 +96,7 @@ impl PreparedRun {
             clients: spec.clients as u64,
             unprobed: self.probes.is_none(),
             skipped_faults: self.skipped_faults.clone(),
+            replication,
             ..Run::default()
         };
         // Each kind of connection has its own probe schedule, which covers all nodes.

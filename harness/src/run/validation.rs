@@ -63,6 +63,11 @@ pub(crate) fn check_explorable(spec: TestSpec, binary: Option<PathBuf>) -> Resul
             spec.system
         )));
     }
+    if spec.data.is_some() {
+        return Err(Failure::usage(
+            "data: an exploration starts many clusters, and its findings are made to be shared, so it cannot use your data",
+        ));
+    }
     // Rounds add the available default faults themselves. Explicitly chosen faults are planned independently of the
     // round's length.
     let nemesis = if spec.is_automatic(Adaptable::Nemesis) {
@@ -289,6 +294,7 @@ pub(crate) fn validate(mut spec: TestSpec, binary: Option<PathBuf>) -> Result<Va
     nemesis::check_faults(&spec.schedule, system.as_ref())
         .map_err(|error| Failure::usage(format!("schedule: {error}")))?;
     filesystem::check(&spec, system.as_ref())?;
+    super::data::check(&spec, system.as_ref())?;
     crash_points::check(&spec, &capabilities)?;
     check_scheduled_settings(&spec, with_settings)?;
     if system.servers().is_some() {

@@ -4,6 +4,7 @@ use super::{Size, Span, within};
 use crate::exit::{Failure, Result};
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
+use std::fmt;
 use testbed::{Environment, LinkCapacity};
 
 /// The limits of all links between two servers. Those to the clients have none.
@@ -45,5 +46,16 @@ impl Link {
             network.set_capacity(other.id(), one.id(), capacity)?;
         }
         Ok(())
+    }
+}
+
+impl fmt::Display for Link {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let size = results::amounts::size;
+        let bandwidth = self
+            .bandwidth
+            .map(|rate| format!("{}/s from each server", size(rate.0)));
+        let delay = self.delay.map(|delay| format!("a delay of {delay}"));
+        f.write_str(&bandwidth.into_iter().chain(delay).join(" and "))
     }
 }

@@ -13,12 +13,19 @@ impl TestSpec {
     /// Makes the paths of a spec that was read from `file` usable from the current directory.
     pub(super) fn resolve_paths(&mut self, file: &Path) {
         self.system = resolve_system(&self.system, file);
-        for path in self.inventory.iter_mut().chain(&mut self.upgrade_to) {
+        for path in self.paths_mut() {
             *path = resolve(path, file);
         }
         for entry in &mut self.nemesis {
             *entry = resolve_scenario(entry, file);
         }
+    }
+
+    /// Returns the fields that are always paths.
+    pub(crate) fn paths_mut(&mut self) -> impl Iterator<Item = &mut PathBuf> {
+        [&mut self.inventory, &mut self.upgrade_to, &mut self.data]
+            .into_iter()
+            .flatten()
     }
 
     /// Uses a run's copy of the description, if `file` is in the directory of that run and the original is not on this machine.
@@ -46,6 +53,7 @@ impl TestSpec {
             system: description.map_or(self.system.clone(), |path| path.display().to_string()),
             inventory: self.inventory.as_deref().map(absolute),
             upgrade_to: self.upgrade_to.as_deref().map(absolute),
+            data: self.data.as_deref().map(absolute),
             ..self.clone()
         }
     }
@@ -63,7 +71,7 @@ pub(crate) fn resolve_fields(mut fields: Mapping, file: &Path) -> Mapping {
 pub(crate) fn resolve_field(name: &str, value: &Value, file: &Path) -> Value {
     match (name, value.as_str()) {
         ("system", Some(system)) => resolve_system(system, file).into(),
-        ("inventory" | "upgrade_to", Some(path)) => {
+        ("inventory" | "upgrade_to" | "data", Some(path)) => {
             resolve(Path::new(path), file).display().to_string().into()
         }
         ("nemesis", None) if let Some(entries) = value.as_sequence() => {

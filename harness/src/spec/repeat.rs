@@ -37,19 +37,13 @@ impl RepeatedRun {
             let copy = repeat.directory.join(scenario::STORED);
             repeat.spec.nemesis = vec![copy.display().to_string()];
         }
-        if let Some(found) = repeat
-            .spec
-            .inventory
-            .as_ref()
-            .and_then(|path| repeat.find(path))
-        {
-            repeat.spec.inventory = Some(found);
+        let mut spec = repeat.spec.clone();
+        for path in spec.paths_mut() {
+            if let Some(found) = repeat.find(path) {
+                *path = found;
+            }
         }
-        repeat.spec.upgrade_to = repeat
-            .spec
-            .upgrade_to
-            .take()
-            .map(|path| repeat.find(&path).unwrap_or(path));
+        repeat.spec = spec;
         Some(repeat)
     }
 

@@ -9,6 +9,7 @@ mod bucket_protocol;
 mod buckets;
 mod comparisons;
 mod conclusions;
+mod conditions;
 mod container_images;
 mod crash_points;
 mod disk;

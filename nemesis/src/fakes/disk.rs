@@ -58,6 +58,10 @@ impl Disk for FakeDisk {
         }
     }
 
+    fn throttle(&self, _bytes_per_s: Option<u64>, _latency: Duration) -> testbed::Result<()> {
+        Ok(())
+    }
+
     fn affected_requests(&self) -> u64 {
         let state = self.state.lock().unwrap();
         match state.disk_faults.get(&self.id) {

@@ -78,6 +78,7 @@ impl Repeat {
             };
         }
         let run = Observation {
+            races: Vec::new(),
             check: Check {
                 verdict: self.valid,
                 reason: self.reason.clone(),

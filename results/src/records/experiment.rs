@@ -169,6 +169,9 @@ pub struct Cell {
     pub per_trial: u32,
     /// If time is short, the lowest numbers come first. The cells with 0 are required.
     pub priority: u32,
+    /// Whether its first trial precedes all others, because it may change the plan.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub goes_first: bool,
     /// Expected duration of one trial.
     pub estimate_s: f64,
     pub state_bytes: u64,
@@ -306,6 +309,18 @@ pub enum Metric {
     CheckedRto,
     /// Total time without service from a fault until the next, including any outage when its server returns.
     Downtime,
+    /// Time that a follower needs to receive and to install one snapshot.
+    Install,
+    /// Time for which the leader keeps the entries that the follower needs after an install, at the user's write rate.
+    RetainedLog,
+    /// The write rate up to which a follower rejoins.
+    RejoinRate,
+    /// Number of writes that a leader should keep for that follower.
+    NeededLog,
+    /// Number of followers that installed one snapshot after another.
+    Loops,
+    /// The share of the user's write rate that the store achieved during a catch-up.
+    LoadShare,
 }
 
 /// The unit in which the samples of a metric are stored.
@@ -348,6 +363,12 @@ impl Metric {
             Self::Age => "checkpoints before",
             Self::CheckedRto => "in a checked run",
             Self::Downtime => "downtime",
+            Self::Install => "install",
+            Self::RetainedLog => "log holds",
+            Self::RejoinRate => "rejoining",
+            Self::NeededLog => "needed log",
+            Self::Loops => "snapshot loops",
+            Self::LoadShare => "achieved load",
         }
     }
 
@@ -355,13 +376,15 @@ impl Metric {
         use Metric::*;
         match self {
             Rto | CatchUp | Rpo | P50 | P99 | Election | WarmRto | RestartCpu | CheckedRto
-            | Downtime => Unit::Seconds,
+            | Downtime | Install | RetainedLog => Unit::Seconds,
             BytesPerWrite | CheckpointBytesPerWrite | Memory | Disk | LogBytes | RestartReads => {
                 Unit::Bytes
             }
-            Throughput => Unit::PerSecond,
-            WritesAtStake | LostWrites | Log | Writes | Transfers | Age => Unit::Count,
-            LogFill | Cpu | HarnessCpuShare => Unit::Ratio,
+            Throughput | RejoinRate => Unit::PerSecond,
+            WritesAtStake | LostWrites | Log | Writes | Transfers | Age | NeededLog | Loops => {
+                Unit::Count
+            }
+            LogFill | Cpu | HarnessCpuShare | LoadShare => Unit::Ratio,
         }
     }
 
@@ -463,11 +486,29 @@ impl Experiment {
             self.cell(trial.cell)
                 .is_some_and(|other| other.variant == cell.variant)
         };
-        if cell.wanted == 0 && cell.priority > 0 && self.trials.iter().any(is_sibling) {
+        if self.is_ruled_out(cell.variant) {
+            0
+        } else if cell.wanted == 0 && cell.priority > 0 && self.trials.iter().any(is_sibling) {
             1
         } else {
             cell.wanted
         }
+    }
+
+    /// Returns whether a follower of a variant has installed one snapshot after another.
+    pub fn has_loop(&self, variant: usize) -> bool {
+        let loops = self
+            .trials
+            .iter()
+            .filter(|trial| trial.value(Metric::Loops).is_some());
+        loops
+            .filter_map(|trial| self.cell(trial.cell))
+            .any(|cell| cell.variant == variant)
+    }
+
+    /// Returns whether a tuning spends no more time on a variant, because no further sample could make it acceptable.
+    pub fn is_ruled_out(&self, variant: usize) -> bool {
+        self.tuning.is_some() && self.has_loop(variant)
     }
 
     /// Returns the number of trials that count against a cell's limit. A resume tries again what has failed before.
@@ -511,6 +552,7 @@ impl Cell {
             wanted: 0,
             per_trial: 1,
             priority: 0,
+            goes_first: false,
             estimate_s: 0.0,
             state_bytes: 0,
         }

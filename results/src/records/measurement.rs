@@ -113,6 +113,16 @@ impl Measurement {
         }
     }
 
+    /// Returns what remains if the conditions of the measurement can only have made the value too high.
+    #[must_use]
+    pub(crate) fn as_upper_bound(self) -> Self {
+        match self {
+            Self::Measured(value) | Self::Predicted(value) => Self::AtMost(value),
+            Self::AtLeast(_) => Self::default(),
+            Self::AtMost(_) | Self::Missing(_) => self,
+        }
+    }
+
     /// Applies a statistic that never falls when a value rises, such as the median. The result is only as certain as the least
     /// certain part.
     pub(crate) fn combine(parts: &[Self], statistic: impl Fn(&[f64]) -> Option<f64>) -> Self {

@@ -15,6 +15,7 @@ pub(crate) mod machine_failure;
 pub(crate) mod measurement;
 pub mod reading;
 pub mod recorded;
+pub(crate) mod replication;
 pub mod run_dir;
 pub mod run_interval;
 pub mod series;

@@ -1,6 +1,7 @@
 //! Everything that a run recorded, as the input for metrics and reports.
 
 use super::machine_failure::MachineFailure;
+use super::replication::Replication;
 use checker::history::faults::FaultRecord;
 use checker::history::observed::{Probe, Sample};
 use checker::{History, Verdict};
@@ -144,6 +145,9 @@ pub struct Run {
     /// The background writes that were acknowledged per second, while no fault was in force and all servers had recovered.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub background_per_s: Option<f64>,
+    /// Absent if a fault changes the settings, or the store has no followers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replication: Option<Replication>,
     /// Size of the largest node directory at the end of the run, including data and logs.
     pub data_bytes: Option<u64>,
     /// Deviations from the plan, one sentence each.

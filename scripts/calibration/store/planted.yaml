@@ -10,6 +10,12 @@ settings:
   followers: {default: forward, one-of: [forward, refuse], help: what a follower does with a write; it serves reads if it forwards}
   indexes: {default: "yes", one-of: ["yes", "no"], help: whether the status has log indexes}
   failover.ms: {default: 1000, from: 100, to: 100000, help: silence of the leader after which another server takes over}
+  slow.percent: {default: 0, from: 0, to: 100, help: share of the failovers that take slow.ms instead}
+  slow.ms: {default: 6000, from: 100, to: 100000, help: silence of the leader before such a failover}
+  return.ms: {default: 0, from: 0, to: 100000, help: time for which the leader refuses writes when a replaced one returns}
+  reachable: {default: "always", one-of: [always, network], help: "network: a leader sends heartbeats only while it can connect to a peer"}
+  port: {default: late, one-of: [late, early], help: "early: a server accepts connections before it has recovered"}
+  read-only.ms: {default: 0, from: 0, to: 100000, help: time after a restart in which a server serves only reads}
   load.ms: {default: 200, from: 0, to: 100000, help: time to load the checkpoint}
   replay.us: {default: 0, from: 0, to: 100000, help: time to replay one entry}
   quadratic.us: {default: 0, from: 0, to: 10000000, help: time that a replay takes in addition for the square of its thousands of entries}
@@ -17,6 +23,11 @@ settings:
   chain.ms: {default: 0, from: 0, to: 100000, help: time to load each incremental checkpoint}
   min.entries: {default: 0, from: 0, to: 100000000, help: "a shorter log gets no checkpoint, whatever the interval"}
   catch-up.ms: {default: 500, from: 0, to: 100000, help: time that a returning follower then needs}
+  transfer.ms: {default: 0, from: 0, to: 100000, help: "time to install a snapshot; with 0, a follower needs none and takes catch-up.ms"}
+  retain: {default: 0, from: 0, to: 100000000, help: entries that a leader keeps before its checkpoint}
+  race: {default: harmless, one-of: [harmless, corrupts], help: what a checkpoint of the leader does to a snapshot in transit}
+  timer.ms: {default: 0, from: 0, to: 1000000, help: "time after which a checkpoint is due anyway; 0: never"}
+  spike.mib: {default: 0, from: 0, to: 10000, help: memory that a checkpoint takes for a moment}
   every: {default: 1000000, from: 100, to: 100000000, means: interval-entries, help: entries between two checkpoints}
   checkpoint.ms: {default: 300, from: 0, to: 100000, help: time that a checkpoint takes after its stall}
   checkpoint.kib: {default: 64, from: 1, to: 1000000, help: size of a checkpoint}
@@ -63,13 +74,32 @@ server:
     - memory.mib={set.memory.mib}
     - workers={set.workers}
     - rate={set.rate}
+    - peers={peers}
+    - slow.percent={set.slow.percent}
+    - slow.ms={set.slow.ms}
+    - return.ms={set.return.ms}
+    - reachable={set.reachable}
+    - port={set.port}
+    - read-only.ms={set.read-only.ms}
+    - transfer.ms={set.transfer.ms}
+    - retain={set.retain}
+    - race={set.race}
+    - timer.ms={set.timer.ms}
+    - spike.mib={set.spike.mib}
+  lists:
+    peers: {each: "{peer.addr}"}
   # The files that stand in for the network between the servers, and the truth.
   scratch: ["*.log", "*.heartbeat", "*/truth.jsonl"]
   ready: {redis: [INFO]}
   status:
     redis: [INFO]
     is-leader: {field.role: leader}
-    reports: {term: field.term, commit: field.commit, applied: field.applied}
+    reports: {term: field.term, commit: field.commit, applied: field.applied, snapshots-installed: field.installed}
+  retained-entries: ["{set.retain}", "{set.every}"]
+
+snapshots:
+  absence: kill
+  retains: "{set.retain} entries"
 
 durability:
   may-lose:

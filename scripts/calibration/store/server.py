@@ -5,10 +5,13 @@ is the leader at that place in the log. A single server has the log in its data 
 """
 
 import asyncio
+import copy
 import json
 import mmap
 import os
+import random
 import signal
+import socket
 import sys
 import time
 from pathlib import Path
@@ -22,6 +25,9 @@ TICK_S = 0.01
 # Longer values are filler that no check reads, so the log leaves them out.
 MAX_VALUE = 100
 READS = ("GET", "LRANGE")
+# The heartbeat file has three numbers: the time of the last heartbeat, the leader's compaction point, and the end of an outage.
+HEARTBEAT, COMPACTED, OUTAGE_END = 0, 20, 40
+SPIKE_S = 0.3
 REFUSED = b"-REFUSED not the leader\r\n"
 
 
@@ -58,6 +64,18 @@ def start_workers() -> None:
                 signal.pause()
 
 
+def spike() -> None:
+    if size := int(OPTIONS["spike.mib"]) << 20:
+        with mmap.mmap(-1, size, mmap.MAP_PRIVATE | mmap.MAP_POPULATE):
+            time.sleep(SPIKE_S)
+
+
+def failover_s(term: int) -> float:
+    """Returns the silence after which the leader of a term is replaced. All servers draw the same."""
+    is_slow = random.Random(f"{OPTIONS['run']} {term}").randrange(100) < int(OPTIONS["slow.percent"])
+    return seconds("slow.ms" if is_slow else "failover.ms")
+
+
 class Server:
     def __init__(self) -> None:
         log = DATA / "log" if IS_ALONE else TRUTH / f"{OPTIONS['run']}.log"
@@ -66,11 +84,23 @@ class Server:
         self.position = os.open(DATA / "position", os.O_RDWR | os.O_CREAT)
         """With keeps=unsynced, this file gets the index of each write, and the sync that the log should get."""
         self.is_checkpointing = False
+        self.checkpoint_began = time.monotonic()
+        self.writable_from = 0.0
+        self.installs = 0
+        self.is_corrupt = False
+        self.reached_peer_at = time.monotonic()
         self.next_slot = 0.0
         self.behind: tuple[int, dict[str, Any]] | None = None
         """The index and the values that a follower shows until it has caught up."""
         self.responses: dict[int, bytes] = {}
         self.load_checkpoint()
+        self.checkpointed_before_start = self.checkpointed
+
+    def shared(self, offset: int) -> float:
+        return float(os.pread(self.heartbeat, 20, offset).strip(b"\0") or 0)
+
+    def share(self, offset: int, number: float) -> None:
+        os.pwrite(self.heartbeat, b"%20.6f" % number, offset)
 
     def load_checkpoint(self) -> None:
         checkpoints = sorted(DATA.glob("checkpoint-*"), key=lambda path: int(path.name.split("-")[1]))
@@ -86,6 +116,7 @@ class Server:
         self.checkpointed = self.index
 
     def recover(self) -> None:
+        has_led = self.leader == ADDRESS
         self.follow_log()
         replayed = self.index - self.checkpointed
         if IS_ALONE and OPTIONS["keeps"] == "checkpoint":
@@ -102,8 +133,12 @@ class Server:
         if (DATA / "started").exists():
             replay_s = replayed * seconds("replay.us") + (replayed / 1e3) ** 2 * seconds("quadratic.us") + self.chain * seconds("chain.ms")
             time.sleep(seconds("load.ms") + replay_s)
+            self.writable_from = time.monotonic() + seconds("read-only.ms")
             if self.leader != ADDRESS:
                 self.behind = (0, {})
+            if has_led and self.leader != ADDRESS and seconds("return.ms"):
+                self.share(OUTAGE_END, time.monotonic() + seconds("return.ms"))
+                record("returned")
         (DATA / "started").touch()
         resident_kib = int(Path("/proc/self/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE") >> 10
         record("ready", age_ms=process_age_s() * 1e3, replayed=replayed, replay_ms=replay_s * 1e3, has_lost=has_lost, resident_kib=resident_kib)
@@ -144,7 +179,7 @@ class Server:
         self.next_slot = max(self.next_slot + 1 / int(OPTIONS["rate"]), time.monotonic() - TICK_S)
         await asyncio.sleep(self.next_slot - time.monotonic())
         self.follow_log()
-        if self.leader != ADDRESS:
+        if self.leader != ADDRESS or time.monotonic() < max(self.writable_from, self.shared(OUTAGE_END)):
             return REFUSED
         # Only this server writes in its term, so the last response of that term is its own.
         term = self.term
@@ -163,6 +198,8 @@ class Server:
         if not is_local and self.leader != ADDRESS and OPTIONS["followers"] == "refuse":
             return REFUSED
         values = self.behind[1] if is_local and self.behind else self.values
+        if self.is_corrupt:
+            values = {}
         return encode(values.get(words[1], [] if words[0] == "LRANGE" else None))
 
     def status(self) -> bytes:
@@ -170,12 +207,16 @@ class Server:
         fields = [f"role:{'leader' if self.leader == ADDRESS else 'follower'}", f"term:{self.term}"]
         if OPTIONS["indexes"] == "yes":
             fields += [f"commit:{self.index}", f"applied:{self.behind[0] if self.behind else self.index}"]
+        if seconds("transfer.ms"):
+            fields.append(f"installed:{self.installs}")
         return encode("\r\n".join(fields))
 
     def checkpoint_if_due(self) -> None:
-        if self.is_checkpointing or self.index - self.checkpointed < max(int(OPTIONS["every"]), int(OPTIONS["min.entries"])):
+        is_full = self.index - self.checkpointed >= max(int(OPTIONS["every"]), int(OPTIONS["min.entries"]))
+        is_old = self.index > self.checkpointed and 0 < seconds("timer.ms") <= time.monotonic() - self.checkpoint_began
+        if self.is_checkpointing or not (is_full or is_old):
             return
-        self.is_checkpointing, self.checkpointed = True, self.index
+        self.is_checkpointing, self.checkpointed, self.checkpoint_began = True, self.index, time.monotonic()
         self.chain = (self.chain + 1) % int(OPTIONS["merge.every"])
         state = {"values": self.values, "index": self.index, "offset": self.offset, "term": self.term, "leader": self.leader, "chain": self.chain}
         start = time.monotonic()
@@ -193,7 +234,7 @@ class Server:
                 file.flush()
                 os.fsync(file)
 
-        await asyncio.gather(asyncio.to_thread(write), asyncio.sleep(seconds("checkpoint.ms")))
+        await asyncio.gather(asyncio.to_thread(write), asyncio.to_thread(spike), asyncio.sleep(seconds("checkpoint.ms")))
         earlier = list(DATA.glob("checkpoint-*"))
         (DATA / "unfinished").rename(DATA / f"checkpoint-{index}")
         directory = os.open(DATA, os.O_RDONLY)
@@ -201,8 +242,39 @@ class Server:
         os.close(directory)
         for path in earlier:
             path.unlink()
+        if self.leader == ADDRESS:
+            self.share(COMPACTED, index - int(OPTIONS["retain"]))
         record("checkpoint", ms=(time.monotonic() - start) * 1e3)
         self.is_checkpointing = False
+
+    async def catch_up(self) -> None:
+        """Ends the catch-up of a returning follower. It installs snapshots until the leader still has the log after one."""
+        if not self.behind:
+            return
+        if not seconds("transfer.ms"):
+            await asyncio.sleep(seconds("catch-up.ms"))
+        else:
+            self.behind = (self.checkpointed_before_start, {})
+            while (compacted := self.shared(COMPACTED)) > self.behind[0]:
+                self.follow_log()
+                snapshot = (self.index, copy.deepcopy(self.values))
+                await asyncio.sleep(seconds("transfer.ms"))
+                self.behind, self.installs = snapshot, self.installs + 1
+                self.is_corrupt |= OPTIONS["race"] == "corrupts" and self.shared(COMPACTED) != compacted
+                record("installed", is_corrupt=self.is_corrupt)
+        self.behind = None
+        record("caught-up", age_ms=process_age_s() * 1e3)
+
+    async def reach(self, peer: str) -> None:
+        """Notes whenever a peer can be connected to."""
+        while OPTIONS["reachable"] == "network" and peer != ADDRESS:
+            try:
+                _, writer = await asyncio.wait_for(asyncio.open_connection(peer, PORT), 5 * TICK_S)
+                writer.close()
+                self.reached_peer_at = time.monotonic()
+            except (OSError, asyncio.TimeoutError):
+                pass
+            await asyncio.sleep(3 * TICK_S)
 
     async def keep_leadership(self) -> None:
         """Sends the heartbeats of a leader, or takes over when they have stopped."""
@@ -211,15 +283,15 @@ class Server:
             self.follow_log()
             self.checkpoint_if_due()
             now = time.monotonic()
-            last = float(os.pread(self.heartbeat, 20, 0) or start)
-            if self.behind and now - start >= seconds("catch-up.ms"):
-                self.behind = None
-                record("caught-up", age_ms=process_age_s() * 1e3)
-            if self.leader == ADDRESS:
-                os.pwrite(self.heartbeat, b"%20.6f" % now, 0)
-            elif now - max(last, start) >= seconds("failover.ms") and not self.behind:
+            last = self.shared(HEARTBEAT) or start
+            is_isolated = OPTIONS["reachable"] == "network" and now - self.reached_peer_at > 10 * TICK_S
+            if is_isolated:
+                start = now
+            elif self.leader == ADDRESS:
+                self.share(HEARTBEAT, now)
+            elif now - max(last, start) >= failover_s(self.term) and not self.behind:
                 os.write(self.log, f"{self.term + 1} LEAD {ADDRESS}\n".encode())
-                os.pwrite(self.heartbeat, b"%20.6f" % now, 0)
+                self.share(HEARTBEAT, now)
                 self.follow_log()
                 if self.leader == ADDRESS:
                     record("elected", gap_ms=(now - last) * 1e3)
@@ -233,6 +305,7 @@ class Server:
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         links: dict[str, tuple[asyncio.StreamReader, asyncio.StreamWriter]] = {}
+        writer.get_extra_info("socket").setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         try:
             while head := await reader.readline():
                 words = []
@@ -269,16 +342,27 @@ class Server:
         return await reader.readuntil(b"\r\n")
 
 
-async def serve(server: Server) -> None:
-    listener = await asyncio.start_server(server.serve, ADDRESS, PORT, backlog=1024)
-    await asyncio.gather(listener.serve_forever(), server.keep_leadership(), asyncio.to_thread(server.sync_on_a_timer))
+def listen() -> socket.socket:
+    return socket.create_server((ADDRESS, PORT), backlog=1024)
+
+
+async def serve(server: Server, early: "socket.socket | None") -> None:
+    listener = await asyncio.start_server(server.serve, sock=early or listen(), backlog=1024)
+    await asyncio.gather(
+        listener.serve_forever(),
+        server.keep_leadership(),
+        server.catch_up(),
+        asyncio.to_thread(server.sync_on_a_timer),
+        *map(server.reach, OPTIONS["peers"].split(",")),
+    )
 
 
 def main() -> None:
     start_workers()
+    early = listen() if OPTIONS["port"] == "early" else None
     server = Server()
     server.recover()
-    asyncio.run(serve(server))
+    asyncio.run(serve(server, early))
 
 
 if __name__ == "__main__":

@@ -1,7 +1,8 @@
 //! The settings of a described store, and the values that are worth trying.
 
 use super::Described;
-use crate::{Configuration, IntervalSetting, SettingDoc, Software, Unit};
+use super::description::SettingMeaning;
+use crate::{Configuration, IntervalSetting, Retention, SettingDoc, Software, Unit};
 
 impl Configuration for Described {
     fn settings(&self) -> Vec<SettingDoc> {
@@ -50,6 +51,25 @@ impl Configuration for Described {
             })
         });
         intervals.collect()
+    }
+
+    fn triggers(&self) -> Vec<IntervalSetting> {
+        let mut intervals = self.intervals();
+        intervals.retain(|interval| self.description.settings[interval.key].whichever_first);
+        intervals
+    }
+
+    fn retention(&self) -> Option<Retention> {
+        let section = self.description.snapshots.as_ref()?;
+        section.retention(self.description, &self.deployment.settings.lock())
+    }
+
+    fn capacity(&self) -> Option<(&'static str, u64)> {
+        let mut settings = self.description.settings.iter();
+        let (key, _) =
+            settings.find(|(_, setting)| setting.means == Some(SettingMeaning::CapacityBytes))?;
+        let bytes = text::units::Unit::Bytes.count(&self.setting(key)?).ok()?;
+        Some((key, bytes))
     }
 
     fn recovery_settings(&self) -> Vec<(&'static str, Vec<String>)> {

@@ -9,7 +9,7 @@ pub(super) mod schema;
 mod setting;
 
 pub use logs::{BackgroundWork, LogRules};
-pub use setting::Setting;
+pub use setting::{Setting, SettingMeaning};
 
 use super::operations::CLIENT_LOCAL_READS;
 use super::request::{OneOrMany, Request};

@@ -1,16 +1,19 @@
 //! The section `snapshots` of a description, which the fault `lag` uses to trigger and recognize snapshot transfers.
 
 use super::Described;
-use super::description::Settings;
+use super::description::{Description, DurationField, Settings};
 use super::request::Request;
 use super::steps::Steps;
 use super::template::Template;
-use crate::{Result, Servers, SnapshotRules, Snapshots};
+use crate::retention::parse_amount;
+use crate::{LogUnit, Result, Retention, RetentionSetting, Servers, SnapshotRules, Snapshots};
 use async_trait::async_trait;
+use itertools::Itertools;
 use schemars::JsonSchema;
 use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer, StrDeserializer};
 use serde::de::{self, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
+use std::collections::BTreeMap;
 use testbed::NodeId;
 
 const TAKE: &str = "snapshots.take";
@@ -29,8 +32,10 @@ pub(crate) struct Section {
     log_file: Option<String>,
     /// How the follower is kept away.
     absence: Absence,
-    /// How much of the newest writes servers retain for absent followers, such as `1MiB`.
+    /// How much of the newest writes servers retain for absent followers, such as `1MiB` or `500 entries`.
     pub retains: Option<Template>,
+    /// Set if a leader does not compact its log while it sends a snapshot, nor for this long afterwards.
+    holds_log_for: Option<DurationField>,
     /// How to repair a follower that does not fetch a snapshot by itself.
     stranded: Option<Stranded>,
 }
@@ -134,28 +139,55 @@ impl Section {
             }
         }
         match self.retains.as_ref().and_then(Template::literal) {
-            Some(size) if parse_size(&size).is_none() => Err((
+            Some(amount) if parse_amount(&amount).is_none() => Err((
                 "snapshots.retains",
-                format!("{size:?} is not a size, such as 1MiB"),
+                format!(
+                    "{amount:?} is not a size, such as 1MiB, or a count, such as `500 entries`"
+                ),
             )),
             _ => Ok(()),
         }
     }
+
+    /// Returns the log that a leader keeps with these settings.
+    pub(super) fn retention(
+        &self,
+        description: &'static Description,
+        settings: &BTreeMap<String, String>,
+    ) -> Option<Retention> {
+        let retains = self.retains.as_ref()?;
+        let (amount, unit) = parse_amount(&retains.fill(&Settings(settings)).ok()?)?;
+        Some(Retention {
+            amount,
+            unit,
+            hold: self.holds_log_for.map(|time| time.0),
+            setting: retention_setting(retains, description),
+        })
+    }
 }
 
-fn parse_size(text: &str) -> Option<u64> {
-    text::units::Unit::Bytes.count(text).ok()
+/// Returns the setting that `retains` refers to, if it refers to exactly one.
+fn retention_setting(
+    retains: &Template,
+    description: &'static Description,
+) -> Option<RetentionSetting> {
+    let name = &retains.names().exactly_one().ok()?.name;
+    let (key, setting) = (description.settings).get_key_value(name.strip_prefix("set.")?)?;
+    let one = BTreeMap::from([(key.clone(), "1".to_owned())]);
+    Some(RetentionSetting {
+        key,
+        prefix: "",
+        step: parse_amount(&retains.fill(&Settings(&one)).ok()?)?.0,
+        max: setting.to.unwrap_or(u64::MAX),
+    })
 }
 
 #[async_trait]
 impl Snapshots for Described {
     fn rules(&self) -> SnapshotRules {
         let section = self.description.snapshots.clone().unwrap_or_default();
-        let settings = self.deployment.settings.lock();
-        let retained = section
-            .retains
-            .as_ref()
-            .and_then(|size| parse_size(&size.fill(&Settings(&settings)).ok()?));
+        let retention = section.retention(self.description, &self.deployment.settings.lock());
+        let in_bytes = retention.filter(|retention| retention.unit == LogUnit::Bytes);
         SnapshotRules {
             can_take: !section.take.0.is_empty(),
             repairs_by_wipe: section.repairs_by_wipe(),
@@ -166,7 +198,7 @@ impl Snapshots for Described {
                 .unwrap_or_default(),
             log_file: section.log_file,
             kills: section.absence == Absence::Kill,
-            retained_bytes: retained.unwrap_or(0),
+            retained_bytes: in_bytes.map_or(0, |retention| retention.amount),
         }
     }
 

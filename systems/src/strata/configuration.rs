@@ -1,7 +1,7 @@
 //! The values of strata's settings that experiments and explorations try.
 
 use super::{Strata, settings};
-use crate::{Configuration, IntervalSetting, SettingDoc};
+use crate::{Configuration, IntervalSetting, LogUnit, Retention, RetentionSetting, SettingDoc};
 
 /// The options that an exploration draws besides sizes. None of them weakens a guarantee.
 const DRAWN: [(&str, &[&str]); 4] = [
@@ -38,6 +38,33 @@ impl Configuration for Strata {
 
     fn intervals(&self) -> Vec<IntervalSetting> {
         settings::INTERVALS.to_vec()
+    }
+
+    fn triggers(&self) -> Vec<IntervalSetting> {
+        self.intervals()
+    }
+
+    fn retention(&self) -> Option<Retention> {
+        let (key, prefix) = ("log.retention", "trailing=");
+        let amount = match self.setting(key)?.as_str() {
+            "discard" => 0,
+            value => text::units::count(value.strip_prefix(prefix)?)?,
+        };
+        Some(Retention {
+            amount,
+            unit: LogUnit::Entries,
+            hold: None,
+            setting: Some(RetentionSetting {
+                key,
+                prefix,
+                step: 1,
+                max: u64::MAX,
+            }),
+        })
+    }
+
+    fn capacity(&self) -> Option<(&'static str, u64)> {
+        None
     }
 
     fn recovery_settings(&self) -> Vec<(&'static str, Vec<String>)> {

@@ -2,17 +2,20 @@
 //!
 //! The kernel's counter for a process charges whole pages of the cache, which may be hundreds of times what reaches the disk.
 //! The counter of the block device is exact, but includes every program. It is therefore attributed to the servers only if
-//! the rest of the machine has dirtied next to nothing in the meantime.
+//! the rest of the machine has dirtied next to nothing in the meantime. Direct I/O dirties nothing, so the device must also be
+//! quiet while the servers are.
 
 use super::usage::dirtied_bytes;
 use crate::Process;
 use nix::sys::stat::{major, minor};
+use nix::time::ClockId;
 use nix::unistd::{SysconfVar, sysconf};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+use std::time::Duration;
 
 /// The unit of a block device's statistics, whatever its real sector size is.
 const SECTOR_BYTES: u64 = 512;
@@ -20,6 +23,10 @@ const SECTOR_BYTES: u64 = 512;
 const WRITTEN_SECTORS_FIELD: usize = 6;
 /// Other programs may dirty this share of the bytes that the devices have received.
 const MAX_FOREIGN_SHARE: f64 = 0.08;
+/// How long a device is watched for direct I/O.
+const QUIET_TIME: Duration = Duration::from_millis(100);
+/// A write through the cache may cause this many times its size, with the journal of the file system.
+const MAX_AMPLIFICATION: u64 = 8;
 
 /// The counters that concern one server, at one moment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,6 +37,10 @@ pub struct WriteCounters {
     device_bytes: u64,
     machine_dirtied_bytes: u64,
     server_dirtied_bytes: u64,
+    /// The machine's monotonic clock.
+    time: Duration,
+    /// The rate at which the device has just received bytes that neither the server nor the cache accounts for.
+    direct_bytes_per_s: u64,
 }
 
 impl WriteCounters {
@@ -41,6 +52,20 @@ impl WriteCounters {
         let statistics = format!("/sys/dev/block/{}:{}/stat", major(device), minor(device));
         fs::metadata(&statistics).ok()?;
         nix::unistd::syncfs(&directory).ok()?;
+        let first = Self::sample(server, device, &statistics)?;
+        std::thread::sleep(QUIET_TIME);
+        let second = Self::sample(server, device, &statistics)?;
+        let growth = |counter: fn(&Self) -> u64| counter(&second).saturating_sub(counter(&first));
+        let dirtied =
+            growth(|own| own.machine_dirtied_bytes).max(growth(|own| own.server_dirtied_bytes));
+        let direct = growth(|own| own.device_bytes).saturating_sub(MAX_AMPLIFICATION * dirtied);
+        Some(Self {
+            direct_bytes_per_s: (direct as f64 / QUIET_TIME.as_secs_f64()) as u64,
+            ..first
+        })
+    }
+
+    fn sample(server: &Process, device: u64, statistics: &str) -> Option<Self> {
         let statistics = fs::read_to_string(statistics).ok()?;
         let sectors: u64 = statistics
             .split_whitespace()
@@ -57,6 +82,8 @@ impl WriteCounters {
             device_bytes: sectors * SECTOR_BYTES,
             machine_dirtied_bytes: pages * sysconf(SysconfVar::PAGE_SIZE).ok()?? as u64,
             server_dirtied_bytes: dirtied_bytes(server)?,
+            time: ClockId::CLOCK_MONOTONIC.now().ok()?.into(),
+            direct_bytes_per_s: 0,
         })
     }
 }
@@ -65,7 +92,7 @@ impl WriteCounters {
 /// may have caused a noticeable part of them.
 pub fn written_between(before: &[WriteCounters], after: &[WriteCounters]) -> Option<u64> {
     let (mut devices, mut machines) = (BTreeMap::new(), BTreeMap::new());
-    let mut by_servers = 0;
+    let (mut by_servers, mut direct) = (0, 0.0);
     for (before, after) in before.iter().zip(after) {
         let growth =
             |counter: fn(&WriteCounters) -> u64| counter(after).saturating_sub(counter(before));
@@ -78,10 +105,14 @@ pub fn written_between(before: &[WriteCounters], after: &[WriteCounters]) -> Opt
             growth(|counters| counters.machine_dirtied_bytes),
         );
         by_servers += growth(|counters| counters.server_dirtied_bytes);
+        // A single burst may be the file system's own.
+        let steady_per_s = before.direct_bytes_per_s.min(after.direct_bytes_per_s);
+        let seconds = after.time.saturating_sub(before.time).as_secs_f64();
+        direct = f64::max(direct, steady_per_s as f64 * seconds);
     }
     let written: u64 = devices.values().sum();
     let foreign = machines.values().sum::<u64>().saturating_sub(by_servers);
-    (foreign as f64 <= MAX_FOREIGN_SHARE * written as f64).then_some(written)
+    (foreign as f64 + direct <= MAX_FOREIGN_SHARE * written as f64).then_some(written)
 }
 
 #[cfg(test)]
@@ -95,6 +126,8 @@ mod tests {
             device_bytes: device,
             machine_dirtied_bytes: all,
             server_dirtied_bytes: own,
+            time: Duration::ZERO,
+            direct_bytes_per_s: 0,
         }
     }
 
@@ -123,6 +156,18 @@ mod tests {
             counters("b", [900, 300, 300]),
         ];
         assert_eq!(written(&apart), Some(1_800));
+    }
+
+    #[test]
+    fn steady_direct_io_leaves_the_bytes_unmeasured() {
+        for (rates, expected) in [([500, 500], None), ([0, 500], Some(9_000))] {
+            let mut readings = [counters("a", [0; 3]), counters("a", [9_000, 4_000, 4_000])];
+            readings[1].time = Duration::from_secs(10);
+            for (reading, rate) in readings.iter_mut().zip(rates) {
+                reading.direct_bytes_per_s = rate;
+            }
+            assert_eq!(written_between(&readings[..1], &readings[1..]), expected);
+        }
     }
 
     #[test]

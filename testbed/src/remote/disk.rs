@@ -46,6 +46,7 @@ pub enum DiskCommand {
     /// Replaces the disk by one with this bandwidth and latency.
     MountThrottled(Option<u64>, Duration),
     Unmount,
+    Throttle(Option<u64>, Duration),
     FinishSetup,
     StopWriteback,
     Activity,
@@ -158,6 +159,9 @@ impl AgentDisk {
                 json!(disk.corrupt(seed, count, &|file| files.contains(file))?)
             }
             DiskCommand::Repair(flips) => json!(disk.repair(&flips)?),
+            DiskCommand::Throttle(bytes_per_s, latency) => {
+                json!(disk.throttle(bytes_per_s, latency)?)
+            }
             DiskCommand::FinishSetup => json!(disk.finish_setup()?),
             DiskCommand::StopWriteback => json!(disk.stop_writeback()?),
             DiskCommand::Activity => json!(disk.activity()?),
@@ -224,8 +228,8 @@ pub(super) struct RemoteDisk {
     channel: Arc<Channel>,
     runtime: Handle,
     next_key: AtomicU64,
-    /// The last [`DiskCommand::SetFilesystem`], which a new agent needs too.
-    filesystem: Mutex<Option<DiskCommand>>,
+    /// The commands that have set its file system and its speed, which a new agent needs too.
+    settings: Mutex<Vec<DiskCommand>>,
     /// Whether it is unmounted when it is dropped, instead of with its agent.
     is_temporary: bool,
 }
@@ -237,7 +241,7 @@ impl RemoteDisk {
             channel,
             runtime: Handle::current(),
             next_key: AtomicU64::new(0),
-            filesystem: Mutex::default(),
+            settings: Mutex::default(),
             is_temporary: false,
         }
     }
@@ -259,8 +263,8 @@ impl RemoteDisk {
     /// Mounts the disk unless it is already mounted. This is needed again after the agent has been replaced.
     pub async fn mount(&self) -> Result<()> {
         self.send(DiskCommand::AffectedRequests).await?;
-        let filesystem = lock(&self.filesystem).clone();
-        if let Some(command) = filesystem {
+        let settings = lock(&self.settings).clone();
+        for command in settings {
             self.send(command).await?;
         }
         Ok(())
@@ -342,6 +346,12 @@ impl Disk for RemoteDisk {
         self.call(DiskCommand::FinishSetup)
     }
 
+    fn throttle(&self, bytes_per_s: Option<u64>, latency: Duration) -> Result<()> {
+        let command = DiskCommand::Throttle(bytes_per_s, latency);
+        lock(&self.settings).push(command.clone());
+        self.call(command)
+    }
+
     fn stop_writeback(&self) -> Result<()> {
         self.call(DiskCommand::StopWriteback)
     }
@@ -384,7 +394,7 @@ impl Disk for RemoteDisk {
 
     fn set_filesystem(&self, filesystem: Filesystem, seed: u64) -> Result<()> {
         let command = DiskCommand::SetFilesystem(filesystem, seed);
-        *lock(&self.filesystem) = Some(command.clone());
+        lock(&self.settings).push(command.clone());
         self.call(command)
     }
 

@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 /// The protocol version. Both sides must have the same one.
-pub const VERSION: u32 = 6;
+pub const VERSION: u32 = 7;
 
 /// Interval between the controller's heartbeats, which the agent acknowledges. A side that is silent for
 /// [`MAX_SILENCE`] is considered dead, even if the connection stays open.

@@ -51,9 +51,8 @@ pub struct TuneArgs {
     /// Maximum disk usage of a server
     #[arg(long, value_name = "SIZE")]
     pub disk: Option<Size>,
-    /// Comma-separated faults that the RTO applies to: kill-all, power-loss, partition, lag, kill-leader, pause-leader,
-    /// kill-follower; or
-    /// lose-everything to tune backups. By default the first four are measured, and the RTO applies to kill-all
+    /// Comma-separated faults to measure: kill-all, power-loss, partition, lag, kill-leader, pause-leader, kill-follower; or
+    /// lose-everything to tune backups; default: the first four
     #[arg(long, value_name = "FAULTS", value_delimiter = ',')]
     pub after: Vec<Fault>,
     /// Time budget; default: 10m, or 5m if neither a store nor a state is given
@@ -167,6 +166,7 @@ pub fn run(args: &TuneArgs) -> Result<u8> {
         );
         base.validate().map_err(|_| Failure::usage(why))?;
     }
+    setup::check_capacity(&checked)?;
     let setting = setting(&checked, args)?;
     check_targets(args, &checked)?;
     check_values(args, &base)?;
@@ -337,11 +337,12 @@ fn base(args: &TuneArgs) -> Result<TestSpec> {
         .resolve(args.from.as_deref(), default_spec())?;
     spec.name = "tune".into();
     // Maintenance would change the user's data before they are timed. A compaction, for one, discards their history.
-    spec.maintenance.get_or_insert(args.sizing.source.is_none());
+    let has_own_data = args.sizing.source.is_some() || spec.data.is_some();
+    spec.maintenance.get_or_insert(!has_own_data);
     // Each run schedules its own faults.
     spec.nemesis.clear();
     spec.schedule.clear();
-    args.sizing.apply(&mut spec)?;
+    args.sizing.apply(&mut spec, &args.after)?;
     // A file keeps the settings that it was written for, and a tuning of backups times nothing that they change.
     let is_own = args.from.is_none() && !args.after.contains(&Fault::LoseEverything);
     let profile = args.profile.unwrap_or(if is_own {
@@ -354,7 +355,7 @@ fn base(args: &TuneArgs) -> Result<TestSpec> {
 }
 
 /// Returns the interval setting that the user named, or else the system's first. One in seconds comes last, because its cycles
-/// cannot be hurried, and most are too long for a tuning.
+/// cannot be hurried, and most are too long for a tuning. It is chosen if the write rate never reaches the others.
 fn setting(checked: &ValidatedTest, args: &TuneArgs) -> Result<IntervalSetting> {
     let settings = checked.system.intervals();
     let requested_key = args.vary.as_ref();
@@ -367,7 +368,11 @@ fn setting(checked: &ValidatedTest, args: &TuneArgs) -> Result<IntervalSetting> 
         Some(key) => settings.iter().find(|setting| setting.key == key),
         None => settings.iter().min_by_key(|setting| is_time(setting.unit)),
     };
-    found.copied().ok_or_else(|| {
+    let found = found.map(|setting| match requested_key {
+        Some(_) => *setting,
+        None => setup::effective_interval(*setting, checked),
+    });
+    found.ok_or_else(|| {
         let name = &checked.spec.system;
         let keys: Vec<&str> = settings.iter().map(|setting| setting.key).collect();
         Failure::usage(match (requested_key, keys.is_empty()) {

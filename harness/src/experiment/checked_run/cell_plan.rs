@@ -2,9 +2,10 @@
 
 use super::{Pace, SharedSetup, schedule};
 use crate::exit::Result;
-use crate::run::prepare;
+use crate::run::{prepare, replication};
 use crate::series::vary;
 use crate::spec::TestSpec;
+use results::Replication;
 use results::experiment::{CellSetup, Experiment, Fault, Interval};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -21,6 +22,7 @@ pub(crate) struct CellPlan {
     pub per_run: u32,
     /// `None` if it cannot share a run with other cells.
     pub common: Option<SharedSetup>,
+    pub replication: Option<Replication>,
 }
 
 impl CellPlan {
@@ -102,6 +104,7 @@ impl CellPlanner<'_> {
                 .map(|time| systems::Durability::WithinSeconds(time.as_secs_f64()));
         }
         Ok(CellPlan {
+            replication: replication::conditions(&spec, checked.system.as_ref()),
             cell,
             spec,
             wanted: 1,

@@ -136,6 +136,10 @@ impl RunExecutor {
         let longest_upload_s =
             BucketUsage::read(directory).and_then(|usage| usage.longest_upload_s);
         let outcomes = planned.outcomes(checked);
+        let has_explained_loop = planned.segments.iter().zip(&outcomes).any(|(segment, outcome)| {
+            matches!((outcome, segment.plan.replication),
+                (SegmentOutcome::Observed(run), Some(replication)) if run.has_explained_loop(replication))
+        });
         let (mut trials, mut recoveries) = (Vec::new(), 0);
         for (segment, outcome) in planned.segments.iter().zip(outcomes) {
             match outcome {
@@ -147,11 +151,14 @@ impl RunExecutor {
                         run.count_backups(&checked.results);
                     }
                     recoveries += run.recoveries.len();
-                    trials.push(Trial::from_run(
-                        &segment.plan.cell,
-                        segment.task.number,
-                        &run,
-                    ));
+                    if has_explained_loop {
+                        run.set_loop_aside(&checked.results);
+                    }
+                    let mut trial = Trial::from_run(&segment.plan.cell, segment.task.number, &run);
+                    if let Some(replication) = segment.plan.replication {
+                        trial.add_races(replication, segment.plan.cell.fault, &run);
+                    }
+                    trials.push(trial);
                 }
                 // The settings need not be the cause: a server may also fail to recover from an earlier fault.
                 SegmentOutcome::NotApplied => trials.push(failed(
@@ -168,8 +175,13 @@ impl RunExecutor {
             .map(|segment| segment.task.faults)
             .sum();
         let (valid, reason) = (checked.results.valid, &checked.results.reason);
+        let verdict = if has_explained_loop {
+            "snapshot loop".to_owned()
+        } else {
+            valid.to_string()
+        };
         session.progress().note(&format!(
-            "{valid}: {reason}; recoveries measured: {recoveries} of {faults}"
+            "{verdict}: {reason}; recoveries measured: {recoveries} of {faults}"
         ));
         Ok(trials)
     }

@@ -183,9 +183,8 @@ fn conditions(spec: &TestSpec, environment: &str) -> Vec<(String, String)> {
             ),
         ),
     ];
-    conditions
-        .map(|(name, value)| (name.to_owned(), value))
-        .into()
+    let conditions = conditions.map(|(name, value)| (name.to_owned(), value));
+    conditions.into_iter().chain(spec.conditions()).collect()
 }
 
 fn describe(checked: &ValidatedTest) -> Result<Side> {

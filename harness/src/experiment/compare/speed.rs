@@ -85,7 +85,10 @@ impl SpeedTrial<'_> {
                 system.name()
             ),
         );
-        cluster.deploy(system).await?;
+        match &spec.data {
+            Some(file) => cluster.start_from(self.checked, file).await?,
+            None => cluster.deploy(system).await?,
+        }
         servers::wait_ready(system, READY_TIMEOUT, |why| self.progress.note(why)).await?;
         self.progress.phase("prefill", &spec.prefill.to_string());
         // Batches would give some stores a shorter log than others.
@@ -102,7 +105,7 @@ impl SpeedTrial<'_> {
         for (metric, peaks) in [(Metric::Memory, &peaks.memory), (Metric::Disk, &peaks.disk)] {
             trial.add(metric, largest(peaks).map(|bytes| bytes as f64).into());
         }
-        Ok(())
+        cluster.limit_links(self.checked)
     }
 
     /// Kills all servers, and adds the time from their cold start to the first write.
@@ -167,7 +170,13 @@ impl SpeedTrial<'_> {
         };
         let is_limited = self.cluster.has_tunnels()
             || is_limited_by_harness(&trial.steps, local_cpu, self.writers(), machine::cpus());
-        trial.add(Metric::Throughput, reading(sustained, is_limited));
+        // A store that has done better at a lower rate was disturbed during the overload.
+        let rates = trial.steps.iter().map(|step| step.acknowledged_per_s);
+        let best = rates.fold(sustained, f64::max);
+        trial.add(
+            Metric::Throughput,
+            reading(best, is_limited || best > sustained),
+        );
         trial.add(Metric::HarnessCpuShare, overload_cpu.harness_share().into());
         trial.add(Metric::P50, reading(common.p50_s, common.is_saturated));
         trial.add(Metric::P99, reading(common.p99_s, common.is_saturated));

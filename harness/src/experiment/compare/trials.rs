@@ -9,6 +9,7 @@ use crate::experiment::queue::Task;
 use crate::experiment::{
     self, Measure, Reports, blame_store, bounded, deadline, machine_error, queue,
 };
+use crate::run::data::make_private;
 use crate::run::prepare;
 use crate::run::session::Session;
 use crate::run_store::remove_data;
@@ -282,12 +283,15 @@ impl Trials<'_> {
             self.directory.join("states"),
         );
         let is_remote = prepare::requested_environment_kind(&checked.spec)?.is_remote();
+        if checked.spec.data.is_some() {
+            make_private(&states)?;
+        }
         let cluster = Restarts::open(
             session.environment(),
             &checked,
             &states,
             is_remote,
-            None,
+            checked.spec.disk_speed.map(|speed| speed.limits()),
             session.progress(),
         )
         .await?;

@@ -1,6 +1,6 @@
 //! Measures how long a follower takes to catch up after it was down (`--after lag`), while the writes go on at the user's rate.
 //!
-//! This is for a fixed `--downtime`, the user's data, or a slower disk. Otherwise a run lags the follower until the log is compacted.
+//! This is for a fixed `--downtime`. Otherwise a run lags the follower until the log is compacted.
 
 use super::{KILL_TIMEOUT, POLL_INTERVAL, Restarts, nominal_time, overwrites, status};
 use crate::exit::{Failure, Result};
@@ -11,11 +11,11 @@ use crate::run::load::prefill::Writes;
 use crate::run::observe::catch_up::Marker;
 use crate::run::observe::requests::Requests;
 use crate::run::prepare::ValidatedTest;
-use crate::run::servers;
+use crate::run::{replication, servers};
 use crate::spec::link::Link;
-use results::Measurement;
-use results::experiment::Design;
-use results::measure::InStep;
+use results::experiment::{Design, Metric, Trial};
+use results::measure::{InStep, MIN_LOOP_INSTALLS, Race};
+use results::{Measurement, Replication};
 use std::time::Duration;
 use systems::System;
 use testbed::NodeId;
@@ -39,13 +39,14 @@ pub struct Absence<'a> {
 }
 
 impl Restarts {
-    /// Returns the time from the follower's start until it has caught up, and whether it needed a snapshot, if that is known.
+    /// Adds the time from the follower's start until it has caught up, whether it needed a snapshot, and its margin.
     pub async fn catch_up(
         &self,
         checked: &ValidatedTest,
         absence: &Absence<'_>,
         progress: &Progress,
-    ) -> Result<(Measurement, Option<bool>)> {
+        trial: &mut Trial,
+    ) -> Result<()> {
         let (system, environment) = (checked.system.as_ref(), self.environment().clone());
         self.settle(checked).await;
         let leader = self
@@ -83,9 +84,7 @@ impl Restarts {
         for log in servers::require(system)?.processes().logs(follower.id()) {
             logs.push((follower.bytes(&log).await.unwrap_or(0), log));
         }
-        if let Some(link) = &checked.spec.link {
-            link.apply(environment.as_ref())?;
-        }
+        self.limit_links(checked)?;
         let rate = absence.design.writes_per_s;
         let count = (absence.limit.as_secs_f64() * rate).ceil() as u64;
         let writes = Writes {
@@ -94,14 +93,15 @@ impl Restarts {
         };
         let start = Instant::now();
         servers::require(system)?.start(follower.id()).await?;
+        let mut seen = Follower::new(follower.id(), start);
         let catching_up = async {
             if let Some(index) = index {
-                return until_in_step(system, &leader, follower.id(), index, start).await;
+                return seen.until_in_step(system, &leader, index).await;
             }
             if let Some(marker) = &marker {
                 marker.await_on(follower.id()).await;
             }
-            start.elapsed()
+            Some(start.elapsed())
         };
         let measuring = async {
             let caught_up = timeout(absence.limit, catching_up).await;
@@ -115,7 +115,8 @@ impl Restarts {
         }
         sent?;
         let waited = match caught_up {
-            Ok(time) => Measurement::Measured(time.as_secs_f64()),
+            Ok(Some(time)) => Measurement::Measured(time.as_secs_f64()),
+            Ok(None) => Measurement::AtLeast(start.elapsed().as_secs_f64()),
             // It may have been in step for just too short a time.
             Err(_) => {
                 Measurement::AtLeast(absence.limit.saturating_sub(InStep::HOLD).as_secs_f64())
@@ -138,7 +139,23 @@ impl Restarts {
             .filter(|patterns| !patterns.is_empty())
             .map(|patterns| patterns.iter().any(|pattern| text.contains(pattern)));
 
-        Ok((waited, installed.map(|count| count > 0).or(logged)))
+        let has_installed = installed.map(|count| count > 0).or(logged);
+        trial.add(Metric::CatchUp, waited);
+        trial.add_value(Metric::Transfers, has_installed.map(f64::from));
+        if let Some(replication) = replication::conditions(&checked.spec, system) {
+            let mut race = seen.race();
+            if has_installed == Some(true) && waited.is_measured() {
+                race.install_s = race.install_s.or(waited.value());
+            }
+            let is_loop =
+                !waited.is_measured() && seen.installed_at.len() as u64 >= MIN_LOOP_INSTALLS;
+            let replication = Replication {
+                writes_per_s: rate,
+                ..replication
+            };
+            trial.add_race(replication, &race, is_loop);
+        }
+        Ok(())
     }
 
     /// Writes the marker by which the catch-up of a store without a log index is seen.
@@ -164,33 +181,75 @@ impl Restarts {
     }
 }
 
-/// Returns the time from `start` until a follower that has just been started stays in step with the leader. The caller must set a timeout.
-async fn until_in_step(
-    system: &dyn System,
-    leader: &NodeId,
-    follower: &NodeId,
-    goal: u64,
+/// A follower that has just been started. Times are in nanoseconds since its start.
+struct Follower<'a> {
+    node: &'a NodeId,
     start: Instant,
-) -> Duration {
-    let mut in_step = InStep::new(goal);
-    let mut first_count = None;
-    loop {
-        let own = status(system, follower).await;
-        let now = start.elapsed().as_nanos() as u64;
-        if let Some(own) = own {
-            let count = own.snapshots_installed.unwrap_or(0);
-            let installs = count.saturating_sub(*first_count.get_or_insert(count));
-            in_step.observe(now, own.applied.unwrap_or(0), installs);
+    /// When it first responded, and when each of its installs was counted.
+    returned_at: Option<u64>,
+    installed_at: Vec<u64>,
+    /// The leader's applied index over time.
+    heads: Vec<(u64, u64)>,
+}
+
+impl<'a> Follower<'a> {
+    fn new(node: &'a NodeId, start: Instant) -> Self {
+        Self {
+            node,
+            start,
+            returned_at: None,
+            installed_at: Vec::new(),
+            heads: Vec::new(),
         }
-        if let Some(end) = in_step.end(now) {
-            return Duration::from_nanos(end);
+    }
+
+    fn now(&self) -> u64 {
+        self.start.elapsed().as_nanos() as u64
+    }
+
+    /// Returns the time until it stays in step with the leader, or `None` if it is in a loop. The caller must set a timeout.
+    async fn until_in_step(
+        &mut self,
+        system: &dyn System,
+        leader: &NodeId,
+        goal: u64,
+    ) -> Option<Duration> {
+        let mut in_step = InStep::new(goal);
+        let mut first_count = None;
+        // The last of three installs may still be the one that succeeds.
+        while self.installed_at.len() as u64 <= MIN_LOOP_INSTALLS {
+            let own = status(system, self.node).await;
+            let now = self.now();
+            if let Some(own) = own {
+                self.returned_at.get_or_insert(now);
+                let count = own.snapshots_installed.unwrap_or(0);
+                let installs = count.saturating_sub(*first_count.get_or_insert(count));
+                if installs as usize > self.installed_at.len() {
+                    self.installed_at.resize(installs as usize, now);
+                }
+                in_step.observe(now, own.applied.unwrap_or(0), installs);
+            }
+            if let Some(end) = in_step.end(now) {
+                return Some(Duration::from_nanos(end));
+            }
+            let head = status(system, leader).await;
+            if let Some(applied) = head.and_then(|status| status.applied) {
+                self.heads.push((self.now(), applied));
+                in_step.observe_other(self.now(), leader.as_str(), applied);
+            }
+            sleep(POLL_INTERVAL).await;
         }
-        if let Some(applied) = status(system, leader)
-            .await
-            .and_then(|status| status.applied)
-        {
-            in_step.observe_other(start.elapsed().as_nanos() as u64, leader.as_str(), applied);
+        None
+    }
+
+    fn race(&self) -> Race {
+        Race {
+            install_s: Race::install_time_s(
+                self.returned_at.unwrap_or_default(),
+                &self.installed_at,
+            ),
+            entries_per_s: Race::growth_per_s(&self.heads),
+            retained_entries: None,
         }
-        sleep(POLL_INTERVAL).await;
     }
 }

@@ -6,10 +6,9 @@
 mod copy;
 mod opened;
 
-pub(crate) use copy::make_private;
-
 use super::{Restarts, state_timeout};
 use crate::exit::{At as _, Failure, Result};
+use crate::run::data;
 use crate::run::prepare::ValidatedTest;
 use futures::future::join_all;
 use itertools::{Either, Itertools};
@@ -27,7 +26,7 @@ const PROBE_KEYS: u64 = 1;
 
 impl Restarts {
     /// Starts the servers on a copy of the data. Any failure with them is an error in the user's input.
-    pub(super) async fn start_from(&self, checked: &ValidatedTest, source: &Path) -> Result<()> {
+    pub async fn start_from(&self, checked: &ValidatedTest, source: &Path) -> Result<()> {
         self.bootstrap(checked.system.as_ref()).await?;
         let started = self.load_source(checked, source).await;
         started.map_err(|failure| Failure::usage(format!("--from {}: {failure}", source.display())))
@@ -48,7 +47,7 @@ impl Restarts {
         let opened = if source.is_dir() {
             self.start_from_directory(checked, tunable, source).await?
         } else {
-            self.start_from_backup(checked, tunable, source).await?;
+            self.start_from_backup(checked, source).await?;
             None
         };
         let keys = self.count_keys(tunable).await?;
@@ -60,25 +59,9 @@ impl Restarts {
         })
     }
 
-    async fn start_from_backup(
-        &self,
-        checked: &ValidatedTest,
-        tunable: &dyn Tunable,
-        file: &Path,
-    ) -> Result<()> {
-        let system = checked.system.as_ref();
-        let backups =
-            (system.backups()).ok_or_else(|| Failure::usage("the store has no backups"))?;
-        let backup = tunable.import_backup(file).await?;
-        if !tunable.restore_unchanged(&backup).await? {
-            backups.restore(&backup).await.map_err(Failure::usage)?;
-        }
-        self.start(system).await?;
-        backups.bootstrap().await.map_err(Failure::usage)?;
-        backups.load(&backup).await.map_err(Failure::usage)?;
-        backups.remove_except(&[]).await?;
-        let limit = state_timeout(checked);
-        system.ready(limit).await?;
+    async fn start_from_backup(&self, checked: &ValidatedTest, file: &Path) -> Result<()> {
+        let (system, limit) = (checked.system.as_ref(), state_timeout(checked));
+        data::restore(system, file, self.start(system), limit).await?;
         let written = tokio::time::timeout(limit, self.first_write(system)).await;
         written.map_err(|_| Failure::usage(format!("no write was accepted within {limit:?}")))?
     }

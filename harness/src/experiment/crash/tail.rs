@@ -7,7 +7,7 @@ use super::cycle::CheckpointId;
 use super::rehearsal::Overrun;
 use super::{Restarts, nominal_time, overwrites};
 use crate::exit::Result;
-use crate::experiment::crash::intervals::{LOG_FILL, is_time, target_log, writes_per_unit};
+use crate::experiment::crash::intervals::{LOG_FILL, interval_writes, is_time, target_log};
 use crate::progress::Progress;
 use crate::run::load::maintenance::Maintenance;
 use crate::run::load::prefill::Writes;
@@ -165,9 +165,12 @@ impl<'a> Writer<'a> {
             setting,
             ..
         } = self.tail;
-        let settings = self.checked.settings();
-        let number = setting.number(settings.get(setting.key)?, design.writes_per_s)?;
-        Some(number as f64 * writes_per_unit(setting.unit, plan, design, checkpoint_bytes))
+        interval_writes(
+            *setting,
+            &self.checked.settings(),
+            (plan, design),
+            checkpoint_bytes,
+        )
     }
 
     /// Writes at full speed until a checkpoint is almost due, less `reserved` writes that the caller adds.

@@ -224,3 +224,24 @@ fn the_checks_of_a_reserve_are_due_once_it_has_been_measured() {
     experiment.trials.push(Trial::new(3, 1));
     assert!(is_due(&experiment));
 }
+
+#[test]
+fn the_advised_setting_gets_the_rest_of_a_tunings_budget() {
+    for (budget_s, expected) in [(150.0, [9, 3, 3]), (600.0, [20, 3, 3])] {
+        let mut experiment = tuning(Method::Crash, 5.0);
+        experiment.tuning = Some(Default::default());
+        assert_eq!(counts(&run(&mut experiment, budget_s, 10.0)), expected);
+    }
+}
+
+#[test]
+fn a_setting_with_a_loop_of_snapshots_gets_no_further_trial() {
+    let mut experiment = tuning(Method::Crash, 5.0);
+    experiment.tuning = Some(Default::default());
+    experiment.cells[1].goes_first = true;
+    assert_eq!(next(&experiment, 600.0)[0].cell, 2);
+    let mut looped = Trial::new(2, 1);
+    looped.add(Metric::Loops, Measured(1.0));
+    experiment.trials.push(looped);
+    assert_eq!(counts(&run(&mut experiment, 60.0, 10.0)), [3, 0, 3]);
+}

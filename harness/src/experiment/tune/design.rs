@@ -1,8 +1,9 @@
 //! Decides what a tuning varies and how much it measures. `variants` chooses the values, `planner` lays out the cells, and `estimate`
-//! says what they cost.
+//! says what they cost. `retention` changes the plan after a loop of snapshots.
 
 mod estimate;
 mod planner;
+pub(super) mod retention;
 #[cfg(test)]
 mod tests;
 mod variants;

@@ -5,15 +5,16 @@ use super::design::{Layout, MAX_CHECK_STATE_BYTES, Planner};
 use crate::exit::{Failure, Result};
 use crate::experiment::checked_run::schedule;
 use crate::experiment::crash::capacity::{Capacity, Speed};
+use crate::experiment::crash::intervals::first_trigger;
 use crate::experiment::{is_lost_to_machine, queue, why_no_disks};
 use crate::run::environment::machine;
 use crate::run::load::prefill;
 use crate::run::prepare::{self, ValidatedTest};
 use crate::run::session;
 use crate::spec::{Span, TestSpec};
-use results::amounts::{count, duration, size};
+use results::amounts::{count, duration, listed, size};
 use results::conclusion::Subject;
-use results::experiment::{Experiment, Fault, Method, Metric, Targets, TunePlan};
+use results::experiment::{Design, Experiment, Fault, Method, Metric, Targets, TunePlan};
 use std::path::PathBuf;
 use std::time::Duration;
 use systems::IntervalSetting;
@@ -37,6 +38,19 @@ pub fn validate(mut spec: TestSpec, binary: Option<PathBuf>) -> Result<Validated
     let mut checked = prepare::validate(spec, binary)?;
     checked.spec.prefill.0 += excess;
     Ok(checked)
+}
+
+/// Rejects a state that the store would refuse.
+pub fn check_capacity(checked: &ValidatedTest) -> Result<()> {
+    match checked.system.capacity() {
+        Some((key, bytes)) if checked.spec.prefill.0 >= bytes => Err(Failure::usage(format!(
+            "a state of {} does not fit into {}, which refuses writes at {}. Pass your own value with --set {key}=SIZE",
+            size(checked.spec.prefill.0),
+            checked.system.name(),
+            size(bytes)
+        ))),
+        _ => Ok(()),
+    }
 }
 
 /// Returns what a store lacks for crash trials.
@@ -122,11 +136,6 @@ pub fn begin(
     };
     let is_remote = prepare::requested_environment_kind(spec)?.is_remote();
     let has_crashes = crash_requirement(checked).is_none();
-    // About half of the operations of a workload write.
-    let write_rate = spec
-        .background
-        .as_ref()
-        .map_or(spec.rate.div_ceil(2), |load| load.rate);
     let mut plan = TunePlan {
         interval_setting: key.to_owned(),
         store_default: system
@@ -134,11 +143,15 @@ pub fn begin(
             .and_then(|configuration| configuration.stock_value(key)),
         settings: checked.settings(),
         durability: system.guarantees().durability,
-        requested_writes_per_s: write_rate as f64,
+        requested_writes_per_s: spec.writes_per_s() as f64,
         write_bytes: spec.background.clone().unwrap_or_default().value.0,
         has_crashes,
         is_isolated: has_crashes && !is_remote,
         is_remote,
+        has_slow_link: spec
+            .link
+            .as_ref()
+            .is_some_and(|link| link.bandwidth.is_some()),
         why_no_power_loss: why_no_disks(&environment),
         ..TunePlan::default()
     };
@@ -191,6 +204,8 @@ pub(super) fn lay_out(
         experiment: &begun,
         plan: &requested,
         setting: interval_setting(plan, current)?,
+        other_triggers: current.system.other_triggers(&plan.interval_setting),
+        max_state_bytes: current.system.capacity().map(|(_, bytes)| bytes),
         suggestions: current.system.recovery_settings(),
         capacity,
     };
@@ -199,9 +214,31 @@ pub(super) fn lay_out(
     experiment.variants = plan.variants();
     experiment.cells = layout.cells.clone();
     experiment.state_bytes = layout.state_bytes;
+    experiment
+        .remarks
+        .extend(other_triggers(experiment, &planner, &layout));
     describe(experiment, plan, &layout, current);
     experiment.tuning = Some(plan.clone());
     Ok(planner.lines(&layout, experiment))
+}
+
+/// Returns a sentence for each other interval that starts the checkpoints of some variants before their own.
+fn other_triggers(experiment: &Experiment, planner: &Planner, layout: &Layout) -> Vec<String> {
+    let sentence = |trigger: &IntervalSetting| {
+        let variants = experiment.variants.iter().enumerate();
+        let affected = variants.filter(|(position, variant)| {
+            variant.smaller_than.is_none()
+                && planner.trigger(&layout.design, *position).0 == *trigger
+        });
+        let names = listed(&Vec::from_iter(
+            affected.map(|(_, variant)| variant.name.clone()),
+        ))?;
+        Some(format!(
+            "At your write rate, {} starts the checkpoints with {names}, so {} has no effect there.",
+            trigger.key, planner.setting.key
+        ))
+    };
+    planner.other_triggers.iter().filter_map(sentence).collect()
 }
 
 /// Adds the conditions of the trials, and the limits of their method.
@@ -298,6 +335,22 @@ pub fn preview(
         ..Capacity::from_speed(speed)
     };
     lay_out(experiment, &mut plan, capacity, checked)
+}
+
+/// Returns the interval that starts the checkpoints of a spec: `setting`, or another one that its write rate reaches first.
+pub fn effective_interval(setting: IntervalSetting, checked: &ValidatedTest) -> IntervalSetting {
+    let spec = &checked.spec;
+    let plan = TunePlan {
+        write_bytes: spec.background.clone().unwrap_or_default().value.0,
+        ..TunePlan::default()
+    };
+    let design = Design {
+        writes_per_s: spec.writes_per_s() as f64,
+        prefill_bytes: spec.prefill.0,
+        ..Design::default()
+    };
+    let others = checked.system.other_triggers(setting.key);
+    first_trigger(setting, &others, &checked.settings(), (&plan, &design))
 }
 
 pub(super) fn interval_setting(

@@ -11,15 +11,18 @@ mod runs;
 mod states;
 
 use super::Tuner;
+use super::design::retention;
 use super::setup;
 use crate::exit::{Failure, Result};
 use crate::experiment::checked_run::RunExecutor;
+use crate::experiment::crash::Restarts;
 use crate::experiment::crash::capacity::{Capacity, Speed};
 use crate::experiment::crash::intervals::is_time;
-use crate::experiment::crash::{Restarts, make_private};
 use crate::experiment::queue::Task;
 use crate::experiment::{self, Measure, bounded};
+use crate::run::data::make_private;
 use crate::run::prepare::ValidatedTest;
+use crate::run::replication;
 use crate::run::session::Session;
 use crate::spec::{Setting, Size, Span};
 use results::experiment::{
@@ -126,6 +129,28 @@ impl Measure for Trials<'_> {
         self.close().await?;
         self.checked_run(experiment, tasks, until).await
     }
+
+    fn adapt(&mut self, experiment: &mut Experiment) -> Result<()> {
+        if self.plan.raised_retention.is_some() {
+            return Ok(());
+        }
+        let Some(writes) = retention::needed_writes(experiment) else {
+            return Ok(());
+        };
+        let current = self.checked(BASELINE)?;
+        let longer = replication::longer_retention(&current.spec, current.system.as_ref(), writes);
+        // The user's own values of that setting stay as they are.
+        let is_varied = |key: &str| experiment.varied().iter().any(|varied| *varied == key);
+        let Some((key, value)) = longer.filter(|(key, _)| !is_varied(key)) else {
+            return Ok(());
+        };
+        self.note(&format!(
+            "a follower keeps installing snapshots, so the tuning goes on with {key}={value}"
+        ));
+        retention::raise(experiment, &mut self.plan, key, &value);
+        experiment::add_config_lines(experiment, &current);
+        Ok(experiment.write(self.engine.directory)?)
+    }
 }
 
 impl Trials<'_> {
@@ -154,11 +179,8 @@ impl Trials<'_> {
         }
         let due = experiment::queue::due(experiment);
         let cells = due.iter().filter_map(|task| experiment.cell(task.cell));
-        let variants = BTreeSet::from_iter(
-            cells
-                .filter(|cell| cell.method == Method::Crash)
-                .map(|cell| cell.variant),
-        );
+        let cells = Vec::from_iter(cells.filter(|cell| cell.method == Method::Crash));
+        let variants = BTreeSet::from_iter(cells.iter().map(|cell| cell.variant));
         for variant in &variants {
             self.measure_elections(experiment, *variant).await?;
         }

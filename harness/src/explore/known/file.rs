@@ -52,7 +52,7 @@ impl Reproducer {
         if let Some(description) = systems::registry::file(&spec.system) {
             spec.system = relative(description, directory).display().to_string();
         }
-        for path in spec.inventory.iter_mut().chain(&mut spec.upgrade_to) {
+        for path in spec.paths_mut() {
             *path = relative(path, directory);
         }
         write(&format!("{name}.yaml"), &serde_yaml::to_string(&spec)?)

@@ -9,6 +9,8 @@ use testbed::process::cgroup;
 
 /// Maximum number of threads whose state is read for one sample. The others are estimated from them.
 const MAX_SAMPLED_THREADS: usize = 100;
+/// A build or a pilot that has just ended leaves a load of up to this much behind.
+const MAX_LOAD_PER_CPU: f64 = 3.0;
 
 /// Returns facts about the machine as names and values, in display order.
 pub fn facts() -> Vec<(String, String)> {
@@ -32,6 +34,19 @@ pub fn facts() -> Vec<(String, String)> {
         read("/proc/loadavg").map(|load| load.split(' ').take(3).join(" ")),
     );
     facts
+}
+
+/// Returns a sentence if other programs have kept the machine busy during the last minute.
+pub(crate) fn busy_remark() -> Option<String> {
+    let load: f64 = read("/proc/loadavg")?.split(' ').next()?.parse().ok()?;
+    let cpus = cpu_lines(&read("/proc/stat")?).count();
+    (load > MAX_LOAD_PER_CPU * cpus as f64).then(|| {
+        format!(
+            "The machine was overloaded when the trials began, with a load of {load:.0} on {}. Its times are too long, and its \
+             rates too low.",
+            results::amounts::pluralize(cpus, "CPU")
+        )
+    })
 }
 
 /// Returns the available memory in bytes, if the kernel reports it. A limit of our cgroup counts.

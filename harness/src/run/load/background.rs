@@ -11,6 +11,7 @@ use futures::FutureExt;
 use nemesis::scenario::LoadControl;
 use parking_lot::Mutex;
 use rand::RngExt;
+use rand_distr::Zipf;
 use std::sync::Arc;
 use std::time::Duration;
 use systems::System;
@@ -26,6 +27,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(20);
 const MAX_BACKLOG: Duration = Duration::from_millis(100);
 /// Minimum number of keys if the spec does not set one.
 const MIN_KEYS: u64 = 1_000;
+/// A prime above any number of keys, so that multiplying by it permutes them.
+const SPREADING_PRIME: u128 = 11_400_714_819_323_198_549;
 
 /// Interval at which the achieved rate is sampled.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
@@ -98,6 +101,7 @@ pub(crate) fn start(
                 deadline: prepared.spec.deadline.0,
                 every: Duration::from_secs_f64(background.clients as f64 / background.rate as f64),
                 keys: keys(background, prepared.spec.prefill),
+                skew: background.skew,
                 bytes: background.value.0 as usize,
                 is_bulk: prepared.spec.bulk_writes,
                 seed: workloads::seed::derive(prepared.seed, &format!("background {number}")),
@@ -129,6 +133,13 @@ pub(crate) fn keys(background: &Background, prefill: Size) -> u64 {
         0 => prefill.0.div_ceil(VALUE).max(MIN_KEYS),
         keys => keys,
     }
+}
+
+/// Draws one of `keys` keys from a Zipf distribution. The frequent ones are spread over the range, as they are in real data.
+pub(crate) fn skewed_key(rng: &mut impl RngExt, keys: u64, skew: f64) -> u64 {
+    let zipf = Zipf::new(keys as f64, skew).expect("the spec has been validated");
+    let rank = rng.sample(zipf) as u128 - 1;
+    (rank * SPREADING_PRIME % u128::from(keys)) as u64
 }
 
 /// Decides when writes outside the history may be sent: they pause with the load.
@@ -175,6 +186,7 @@ struct Writer {
     deadline: Duration,
     every: Duration,
     keys: u64,
+    skew: Option<f64>,
     bytes: usize,
     is_bulk: bool,
     seed: u64,
@@ -201,8 +213,12 @@ impl Writer {
                     continue;
                 };
                 count += 1;
+                let key = match self.skew {
+                    Some(skew) => skewed_key(&mut rng, self.keys, skew),
+                    None => rng.random_range(0..self.keys),
+                };
                 let op = Op::Write {
-                    key: Key::Int(PRELOAD + rng.random_range(0..self.keys) as i64),
+                    key: Key::Int(PRELOAD + key as i64),
                     value: Value::Text(filler(self.seed ^ count, self.bytes).into()),
                 };
                 if !matches!(client.invoke(&op, self.deadline).await, Outcome::Ok(_)) {
@@ -257,6 +273,20 @@ mod tests {
         };
         assert!(is_short(1_000, 600, 10) && is_short(1_000, 4_900, 10));
         assert!(!is_short(1_000, 5_000, 10) && !is_short(1_000, 60, 1) && !is_short(1, 0, 3));
+    }
+
+    #[test]
+    fn skewed_keys_follow_a_power_law_and_reach_every_key() {
+        let mut rng = workloads::seed::stream(1, "keys");
+        let mut counts = [0; 10];
+        for _ in 0..29_290 {
+            counts[skewed_key(&mut rng, 10, 1.0) as usize] += 1;
+        }
+        counts.sort_unstable();
+        for (rank, count) in (1..).zip(counts.into_iter().rev()) {
+            let expected = 10_000 / rank;
+            assert!(i32::abs(count - expected) < expected / 10, "{counts:?}");
+        }
     }
 
     #[test]

@@ -87,9 +87,7 @@ pub async fn run(
                 prefill_shortfall = Some(format!("Prefill: {shortfall}."));
             }
         }
-        if let (Some(link), Some(environment)) = (&prepared.spec.link, &prepared.environment) {
-            link.apply(environment.as_ref())?;
-        }
+        prepared.limit_links_and_disks().await?;
         crate::run::load::warm_up::run(prepared).await;
         overload = crate::run::load::capacity::advice(prepared)
             .await

@@ -80,7 +80,15 @@ pub(crate) async fn fill(
             progress,
         )
         .await?;
-    Ok(written.err())
+    Ok(written.err().map(|why| why + &capacity_hint(system)))
+}
+
+/// Names the setting that limits the size of the data, for the end of a message about refused writes.
+fn capacity_hint(system: &dyn System) -> String {
+    system.capacity().map_or_default(|(key, bytes)| {
+        let size = results::amounts::size(bytes);
+        format!(". The store holds at most {size}, unless you raise `{key}`")
+    })
 }
 
 pub(crate) fn has_batches(system: &dyn System) -> bool {
@@ -123,6 +131,8 @@ pub(crate) struct Writes {
     /// Number of initial writes that go to consecutive keys. The rest go to random keys.
     pub in_order: u64,
     pub seed: u64,
+    /// The exponent of a Zipf distribution of the random keys.
+    pub skew: Option<f64>,
     pub bytes: usize,
     pub clients: usize,
     /// Writes per second, or `None` for as fast as the store accepts them.
@@ -152,6 +162,7 @@ impl Writes {
             keys: count,
             in_order: count,
             seed: 0,
+            skew: None,
             bytes: VALUE as usize,
             clients: CLIENTS,
             rate: None,
@@ -188,6 +199,9 @@ impl Writes {
     pub fn op(&self, number: u64) -> Op {
         let key = if number < self.in_order {
             number
+        } else if let Some(skew) = self.skew {
+            let mut rng = workloads::seed::stream(self.seed ^ number, "key");
+            super::background::skewed_key(&mut rng, self.keys.max(1), skew)
         } else {
             workloads::seed::derive(self.seed ^ number, "key") % self.keys.max(1)
         };
@@ -255,14 +269,14 @@ impl Writes {
         else {
             return Ok(());
         };
-        let writers =
-            (0..BATCH_WRITERS).map(|writer| self.send_batches(tunable, size as u64, nodes, writer));
+        let writers = (0..BATCH_WRITERS)
+            .map(|writer| self.send_batches((system, tunable), size as u64, nodes, writer));
         try_join_all(writers).await.map(drop)
     }
 
     async fn send_batches(
         &self,
-        tunable: &dyn systems::Tunable,
+        (system, tunable): (&dyn System, &dyn systems::Tunable),
         batch_size: u64,
         nodes: &[NodeId],
         mut target: usize,
@@ -283,7 +297,8 @@ impl Writes {
                 if Instant::now() >= deadline {
                     let loaded = results::amounts::size(first * VALUE);
                     return Err(crate::exit::Failure::harness(format!(
-                        "the store accepts no more writes after {loaded}: {error}"
+                        "the store accepts no more writes after {loaded}: {error}{}",
+                        capacity_hint(system)
                     )));
                 }
                 // Perhaps only one server accepts writes.

@@ -6,7 +6,7 @@
 
 use super::estimate::{Estimate, MIN_SAMPLES};
 use super::summary::Row;
-use super::targets::TargetResult;
+use super::targets::{Doubt, TargetResult};
 use crate::records::experiment::{Experiment, Metric};
 use crate::records::measurement::TargetStatus;
 use itertools::Itertools;
@@ -57,7 +57,8 @@ pub struct Advice {
 impl Advice {
     pub(super) fn new(experiment: &Experiment, rows: &[Row]) -> Self {
         let advisor = Advisor { experiment, rows };
-        let has_targets = !experiment.targets.limits().is_empty();
+        let has_targets = !experiment.targets.limits().is_empty()
+            || rows.iter().any(|row| !row.targets.is_empty());
         let acceptable = Vec::from_iter(
             rows.iter()
                 .filter(|row| row.status == TargetStatus::Met && row.has_samples()),
@@ -153,7 +154,11 @@ fn largest_saving(acceptable: &[&Row], current: &Row) -> Option<(usize, Metric)>
 
 /// Returns whether a variant is undecided only because its times are too close to their targets.
 fn is_borderline(row: &Row) -> bool {
-    let is_noise = |target: &TargetResult| target.fault.is_some() && target.reading.is_measured();
+    let is_noise = |target: &TargetResult| {
+        target.fault.is_some()
+            && target.reading.is_measured()
+            && target.doubt != Some(Doubt::Shortfall)
+    };
     row.status == TargetStatus::Undecided
         && row
             .targets

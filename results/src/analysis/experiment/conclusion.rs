@@ -44,6 +44,10 @@ impl Experiment {
                 .iter()
                 .map(|(metric, _)| metric.title()),
         );
+        let mut all_targets = rows.iter().flat_map(|row| &row.targets);
+        if all_targets.any(|target| target.metric == Metric::RejoinRate) {
+            targets.push(Metric::RejoinRate.title());
+        }
         if targets.is_empty() {
             targets.push("lowest cost");
         }
@@ -121,7 +125,7 @@ impl Experiment {
             let name = self.cell_name(cell);
             match self.why_unjudged(cell) {
                 Some(why) => conclusion.add(Subject::Cell, name, Outcome::NotJudged, why),
-                // It was kept in reserve, and not needed.
+                // It was kept in reserve or ruled out, and not needed.
                 None if self.sample_count(cell) == 0 => {}
                 None => conclusion.add(Subject::Cell, name, Outcome::Passed, ""),
             }
@@ -175,6 +179,9 @@ impl Experiment {
 
     /// Returns why a cell has not been judged, if that is so.
     pub(super) fn why_unjudged(&self, cell: &Cell) -> Option<String> {
+        if self.is_ruled_out(cell.variant) {
+            return None;
+        }
         let trials = || self.trials_of(cell.number);
         let undecided = trials().filter(|trial| trial.is_undecided() && !self.is_replaced(trial));
         if let Some(trial) = undecided.last() {

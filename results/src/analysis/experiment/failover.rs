@@ -1,6 +1,6 @@
 //! Extracts the samples of a comparison's fault from the run that had it.
 
-use super::observation::Observation;
+use super::observation::{Observation, races};
 use crate::analysis::measure::{FaultSummary, Results, completions};
 use crate::records::experiment::{Fault, Metric, Timeline, Trial};
 use crate::records::measurement::Measurement;
@@ -54,6 +54,11 @@ impl Trial {
         }
         if let (Some(time), false) = (time, fault == Fault::PowerLoss) {
             self.add(Metric::recovery_from(fault), time);
+        }
+        if let (Fault::Lag, Some(replication)) = (fault, recorded.run.replication) {
+            for seen in races(summary) {
+                self.add_race(replication, &seen.race, seen.is_loop);
+            }
         }
         if Fault::FAILOVERS.contains(&fault) {
             if let Some((time, rto)) = time.zip(summary.rto.as_ref()) {

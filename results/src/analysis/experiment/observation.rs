@@ -1,16 +1,19 @@
 //! Extracts from a checked run what it shows about one cell. [`super::run_trial`] turns that into a trial.
 
-use crate::analysis::measure::{FaultSummary, Pacing, Results, Rto};
+use crate::analysis::measure::{
+    FaultSummary, Margin, Pacing, Race, Results, Rto, overall, overall_reason,
+};
 use crate::records::backups::BackupMetrics;
 use crate::records::experiment::{Check, Fault};
 use crate::records::losses::PermittedLosses;
 use crate::records::measurement::Measurement;
 use crate::records::reading::Reading;
 use crate::records::recorded::Recorded;
+use crate::records::replication::Replication;
 use crate::records::run_interval::RunInterval;
-use checker::Phase;
 use checker::history::faults::FaultKind;
 use checker::history::observed::Sample;
+use checker::{Phase, Validity, Verdict};
 
 /// One cell's part of a run. It has one or more faults of the cell's kind, none for a control, and exactly one for a power loss.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -20,6 +23,8 @@ pub struct Observation {
     pub run_interval: Option<RunInterval>,
     /// One for each fault that took effect.
     pub recoveries: Vec<ObservedRecovery>,
+    /// One for each server that was kept away for long, or has installed a snapshot.
+    pub races: Vec<ObservedRace>,
     pub cost: Cost,
     /// Number of acknowledged writes in the durability ledger, and how many of them were lost.
     pub acknowledged: u64,
@@ -47,6 +52,12 @@ pub struct ObservedRecovery {
     pub checkpoint_age_ms: Option<f64>,
     /// The milliseconds of a restore itself, of the start of the servers, and of their catch-up.
     pub restore_ms: Option<[f64; 3]>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct ObservedRace {
+    pub race: Race,
+    pub is_loop: bool,
 }
 
 /// The cost of a run during its load.
@@ -92,6 +103,7 @@ impl Observation {
                 .into_iter()
                 .filter_map(|summary| recovery(fault, recorded, summary))
                 .collect(),
+            races: results.faults.iter().flat_map(races).collect(),
             cost: cost(recorded, results),
             acknowledged: usable_ledgers().map(|ledger| ledger.acknowledged).sum(),
             lost: usable_ledgers().map(|ledger| ledger.lost).sum(),
@@ -99,6 +111,34 @@ impl Observation {
             lost_span_seconds: usable_ledgers()
                 .map(|ledger| ledger.lost_span_seconds)
                 .fold(0.0, f64::max),
+        }
+    }
+
+    /// Returns whether a follower has looped, and the settings and the load may be the cause.
+    pub fn has_explained_loop(&self, replication: Replication) -> bool {
+        let mut loops = self.races.iter().filter(|seen| seen.is_loop);
+        loops.any(|seen| {
+            Margin::new(replication, &seen.race, true)
+                .is_some_and(|margin| margin.may_explain_loop())
+        })
+    }
+
+    /// Replaces the verdict by that of the run's other checks, if the run has one violation: a loop of snapshots. Such a loop counts
+    /// against its setting, and not against the store.
+    pub fn set_loop_aside(&mut self, whole: &Results) {
+        let is_loop = |verdict: &Verdict| {
+            let failures = &verdict.witness.failed_recoveries;
+            !failures.is_empty()
+                && failures
+                    .iter()
+                    .all(|failure| failure.symptom == "snapshot-loop")
+        };
+        let mut others = whole.checks.clone();
+        others.retain(|_, verdict| !is_loop(verdict));
+        let verdict = overall(others.values(), whole.gates.values());
+        if self.check.verdict == Validity::Invalid && verdict != Validity::Invalid {
+            self.check.verdict = verdict;
+            self.check.reason = overall_reason(&others, &whole.gates, &whole.faults);
         }
     }
 
@@ -129,6 +169,13 @@ impl ObservedRecovery {
             self.catch_up_s
         }
     }
+}
+
+pub(super) fn races(fault: &FaultSummary) -> impl Iterator<Item = ObservedRace> {
+    fault.returns.iter().map(|catch_up| ObservedRace {
+        race: catch_up.race_after(fault),
+        is_loop: catch_up.is_loop(fault),
+    })
 }
 
 fn check(recorded: &Recorded, results: &Results) -> Check {
@@ -292,6 +339,51 @@ fn mean(values: impl Iterator<Item = f64>) -> Option<f64> {
 mod tests {
     use super::*;
     use checker::history::observed::ServerStatus;
+
+    #[test]
+    fn only_a_loop_of_snapshots_is_set_aside() {
+        let failed = |symptoms: &[&str]| {
+            let mut verdict = Verdict::invalid("n2 did not recover");
+            let failure = |symptom: &&str| checker::FailedRecovery {
+                node: "n2".into(),
+                symptom: (*symptom).into(),
+                error: None,
+            };
+            verdict.witness.failed_recoveries = symptoms.iter().map(failure).collect();
+            verdict
+        };
+        for (recovery, history, expected) in [
+            (
+                failed(&["snapshot-loop"]),
+                Verdict::valid(),
+                Validity::Valid,
+            ),
+            (
+                failed(&["snapshot-loop"]),
+                Verdict::too_little_data("short"),
+                Validity::Unknown,
+            ),
+            (
+                failed(&["snapshot-loop"]),
+                Verdict::invalid("stale read"),
+                Validity::Invalid,
+            ),
+            (
+                failed(&["snapshot-loop", "crash-loop"]),
+                Verdict::valid(),
+                Validity::Invalid,
+            ),
+            (failed(&["stalled"]), Verdict::valid(), Validity::Invalid),
+        ] {
+            let mut results = crate::measure(&Recorded::default());
+            results.gates.clear();
+            results.checks = [("recovery".into(), recovery), ("register".into(), history)].into();
+            let mut run = Observation::default();
+            run.check.verdict = Validity::Invalid;
+            run.set_loop_aside(&results);
+            assert_eq!(run.check.verdict, expected, "{:?}", results.checks);
+        }
+    }
 
     #[test]
     fn a_restarted_server_does_not_inflate_the_commit_rate() {

@@ -41,7 +41,7 @@ pub(super) fn best(metric: Metric, sides: &[&[Measurement]], rows: usize) -> Opt
 
 /// Returns a side's samples on a scale on which less is better. Returns `None` if they are too few, or the side may be better than they say.
 fn scores(metric: Metric, samples: &[Measurement]) -> Option<Vec<f64>> {
-    let is_more_better = metric == Metric::Throughput;
+    let is_more_better = metric.unit() == Unit::PerSecond;
     // A count may be 0.
     let offset = if metric.unit() == Unit::Count {
         1.0

@@ -2,6 +2,7 @@
 
 use super::estimate::Estimate;
 use super::ranking;
+use super::rejoin::{middle, within_capacity};
 use crate::analysis::statistics::median;
 use crate::records::experiment::{Check, Experiment, Fault, Metric, Trial};
 use crate::records::measurement::Measurement;
@@ -10,7 +11,7 @@ use itertools::Itertools;
 use serde::Serialize;
 
 /// The rows of a report with all faults.
-const ROWS: [(Fault, Metric); 19] = {
+const ROWS: [(Fault, Metric); 20] = {
     use Fault::*;
     [
         (KillLeader, Metric::Rto),
@@ -22,6 +23,7 @@ const ROWS: [(Fault, Metric); 19] = {
         (KillAll, Metric::Rto),
         (KillFollower, Metric::CatchUp),
         (Lag, Metric::CatchUp),
+        (Lag, Metric::RejoinRate),
         (KillLeader, Metric::LostWrites),
         (PauseLeader, Metric::LostWrites),
         (Partition, Metric::LostWrites),
@@ -87,13 +89,12 @@ impl Standings {
             facts.any(|side| side.unavailable.contains_key(&fault))
                 || experiment.cells.iter().any(|cell| cell.fault == fault)
         };
-        // A downtime comes with its failover, whose row says why there is none.
-        let has_downtime = experiment
-            .trials
-            .iter()
-            .any(|trial| trial.value(Metric::Downtime).is_some());
-        let is_shown = |(fault, metric): &(Fault, Metric)| {
-            was_requested(*fault) && (*metric != Metric::Downtime || has_downtime)
+        let is_shown = |&(fault, metric): &(Fault, Metric)| {
+            // These come with the time of their fault, whose row says why there is none.
+            let is_secondary = matches!(metric, Metric::Downtime | Metric::RejoinRate);
+            let mut trials = experiment.trials.iter();
+            was_requested(fault)
+                && (!is_secondary || trials.any(|trial| trial.value(metric).is_some()))
         };
         let rows = Vec::from_iter(ROWS.into_iter().filter(is_shown));
         let row = |&(fault, metric): &(Fault, Metric)| {
@@ -202,6 +203,12 @@ impl Standing {
         }
         standing.median = if metric == Metric::LostWrites {
             Estimate::worst(standing.samples.clone()).reading
+        } else if metric == Metric::RejoinRate {
+            let sustained = Self::new(experiment, side, Fault::Control, Metric::Throughput);
+            for sample in &mut standing.samples {
+                *sample = within_capacity(*sample, sustained.median.value());
+            }
+            middle(standing.samples.clone())
         } else {
             // A sample without a value may have had any, so the others do not give the median.
             Measurement::combine(&standing.samples, median)

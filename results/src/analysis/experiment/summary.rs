@@ -5,6 +5,7 @@ use super::correctness::Correctness;
 use super::estimate::Estimate;
 use super::layout::rank;
 use super::prediction::Fit;
+use super::rejoin::Rejoin;
 use super::targets::TargetResult;
 use crate::analysis::statistics::median;
 use crate::records::conclusion::Conclusion;
@@ -55,6 +56,9 @@ pub struct Row {
     /// Number of acknowledged writes whose loss would have been seen.
     pub writes_at_stake: u64,
     pub costs: BTreeMap<Metric, Estimate>,
+    /// Set if a follower has installed a snapshot.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rejoin: Option<Rejoin>,
     pub targets: Vec<TargetResult>,
     /// Whether it meets all targets. A variant with a violation does not.
     pub status: TargetStatus,
@@ -97,7 +101,9 @@ impl Summary {
                 .then(interval(a).total_cmp(&interval(b)))
                 .then_with(|| natural_order(&a.label, &b.label))
         });
-        let rows = Vec::from_iter(order.into_iter().map(|variant| experiment.row(variant)));
+        let judges_rejoin = experiment.judges_rejoin();
+        let row = |variant| experiment.row(variant, judges_rejoin);
+        let rows = Vec::from_iter(order.into_iter().map(row));
         let checks = experiment
             .trials
             .iter()
@@ -170,7 +176,8 @@ impl Row {
     }
 
     pub(crate) fn has_samples(&self) -> bool {
-        self.costs.values().any(|cost| !cost.samples.is_empty())
+        self.rejoin.is_some()
+            || self.costs.values().any(|cost| !cost.samples.is_empty())
             || self
                 .faults
                 .iter()
@@ -192,6 +199,8 @@ impl Experiment {
                 Metric::Rto | Metric::WarmRto => is_short || is_smaller && cell.fault.hits_all(),
                 Metric::Rpo => is_smaller && reading.value() > Some(0.0),
                 Metric::CatchUp
+                | Metric::Install
+                | Metric::NeededLog
                 | Metric::BytesPerWrite
                 | Metric::P99
                 | Metric::Memory
@@ -202,6 +211,8 @@ impl Experiment {
                 metric,
                 reading: if is_too_low {
                     reading.as_lower_bound()
+                } else if is_smaller && metric == Metric::RejoinRate {
+                    reading.as_upper_bound()
                 } else {
                     reading
                 },
@@ -231,7 +242,7 @@ impl Experiment {
             .collect()
     }
 
-    fn row(&self, variant: usize) -> Row {
+    fn row(&self, variant: usize, judges_rejoin: bool) -> Row {
         let cells = self.cells_of(variant);
         let faults = cells.clone().map(|cell| cell.fault).sorted().dedup();
         let faults = Vec::from_iter(faults.map(|fault| self.fault_result(variant, fault)));
@@ -249,6 +260,7 @@ impl Experiment {
                 .filter_map(|count| count.value())
                 .sum::<f64>() as u64,
             costs,
+            rejoin: self.rejoin(variant),
             targets: Vec::new(),
             status: TargetStatus::Met,
             is_complete: self
@@ -256,6 +268,9 @@ impl Experiment {
                 .all(|cell| self.why_unjudged(cell).is_none()),
         };
         row.targets = self.check_targets(&row);
+        if judges_rejoin {
+            row.targets.push(self.check_rejoin(&row));
+        }
         let statuses = row.targets.iter().map(|target| target.status);
         row.status = statuses
             .chain(row.has_violation().then_some(TargetStatus::Missed))

@@ -4,6 +4,7 @@ use super::advice::MAX_FLAT_RATIO;
 use super::ageing::Ageing;
 use super::estimate::Estimate;
 use super::summary::Row;
+use crate::analysis::statistics::median;
 use crate::records::experiment::{Cell, Experiment, Fault, Method, Metric};
 use crate::records::measurement::{Measurement, TargetStatus};
 use itertools::Itertools;
@@ -11,6 +12,8 @@ use serde::Serialize;
 
 /// A target for a time lets one of this many recoveries take longer.
 const RECOVERIES_PER_MISS: usize = 20;
+/// Below this share of the user's write rate, a catch-up was not measured under the user's load.
+const MIN_LOAD_SHARE: f64 = 0.5;
 
 /// One target, checked for one variant. A target for a time has one for each of its faults.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -43,6 +46,8 @@ pub enum Doubt {
     CheckedRuns,
     /// An older store may take longer.
     Ageing,
+    /// The store got far fewer writes during the catch-ups than the user has.
+    Shortfall,
 }
 
 impl TargetResult {
@@ -136,11 +141,19 @@ impl Experiment {
             && estimate.median.value().unwrap_or_default() + added_s > limit
         {
             result.doubt = Some(Doubt::Ageing);
+        } else if !fault.takes_service() && self.lacks_load(variant, fault) {
+            result.doubt = Some(Doubt::Shortfall);
         }
         if result.doubt.is_some() {
             result.status = TargetStatus::Undecided;
         }
         result
+    }
+
+    fn lacks_load(&self, variant: usize, fault: Fault) -> bool {
+        let shares = self.readings(self.cells_with(variant, fault), Metric::LoadShare);
+        let typical = Measurement::combine(&shares, median).value();
+        typical.is_some_and(|share| share < MIN_LOAD_SHARE)
     }
 
     fn cells_with(&self, variant: usize, fault: Fault) -> impl Iterator<Item = &Cell> {

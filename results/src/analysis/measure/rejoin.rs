@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 const MAX_SAMPLE_AGE: u64 = 2_000_000_000;
 
 /// A server that needs this many snapshots in one catch-up is in a loop.
-pub(crate) const MIN_LOOP_INSTALLS: u64 = 3;
+pub const MIN_LOOP_INSTALLS: u64 = 3;
 
 /// The reason given if servers neither report an index nor have local reads. Stored results are matched against this
 /// text.

@@ -1,13 +1,17 @@
 //! Determines how a server caught up after a fault: from the log, from delta snapshots, or from a full snapshot. This
 //! is derived from the differences between the counters in status samples.
 
-use super::faults::FaultLifecycle;
+use super::faults::{FaultLifecycle, FaultSummary};
 use super::growth::{growth, increase};
-use super::rejoin::next_on;
+use super::margin::Race;
+use super::rejoin::{MIN_LOOP_INSTALLS, next_on};
 use crate::records::recorded::Recorded;
 use checker::history::observed::Sample;
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
+
+/// The write rate during a catch-up is measured over at least this many nanoseconds.
+const MIN_RATE_TIME: u64 = 2_000_000_000;
 
 /// The means by which a server caught up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -36,6 +40,27 @@ pub struct CatchUp {
     pub full_bytes: u64,
     /// `bytes` divided by `full_bytes`.
     pub ratio: Option<f64>,
+    #[serde(flatten)]
+    pub race: Race,
+}
+
+impl CatchUp {
+    /// Returns whether the server has installed one snapshot after another, and has not rejoined.
+    pub(crate) fn is_loop(&self, fault: &FaultSummary) -> bool {
+        let has_rejoined = (fault.rto.as_ref()).is_some_and(|rto| rto.rejoin_ms.is_some());
+        self.images >= MIN_LOOP_INSTALLS && !has_rejoined
+    }
+
+    /// Returns its race. A server that does not count its snapshots has installed its only one within its catch-up.
+    pub(crate) fn race_after(&self, fault: &FaultSummary) -> Race {
+        let rejoin_ms = fault.rto.as_ref().and_then(|rto| rto.rejoin_ms);
+        let mut race = self.race;
+        if self.images == 1 {
+            let times = race.install_s.into_iter();
+            race.install_s = times.chain(rejoin_ms.map(|ms| ms / 1e3)).reduce(f64::min);
+        }
+        race
+    }
 }
 
 impl CatchUpMethod {
@@ -104,7 +129,54 @@ fn catch_up(
         bytes,
         full_bytes,
         ratio: (bytes > 0 && full_bytes > 0).then(|| bytes as f64 / full_bytes as f64),
+        race: race(recorded, fault, node, &window).unwrap_or_default(),
     }
+}
+
+/// Returns what the servers show between a node's return and its last install, or `None` if it has not returned.
+fn race(recorded: &Recorded, fault: &FaultLifecycle, node: &str, own: &Window<'_>) -> Option<Race> {
+    let heal = fault.heal?;
+    let installed_at = own.installs().map(|sample| sample.time);
+    let installed_at = Vec::from_iter(installed_at.filter(|time| *time > heal));
+    // A fault may isolate its follower again before it counts as healed.
+    let healed = fault
+        .healed
+        .filter(|healed| installed_at.first() > Some(healed));
+    let from = healed.unwrap_or(heal);
+    let responded_at = own.after.iter().find(|sample| sample.time >= from)?.time;
+    // A returning follower may depose the leader, and gets no snapshot until another one is elected.
+    let leaders = recorded
+        .samples
+        .iter()
+        .filter(|sample| sample.up && sample.role == "leader");
+    let sender = leaders
+        .clone()
+        .rfind(|sample| Some(&sample.time) <= installed_at.first());
+    let elected = sender.and_then(|sender| {
+        let mut leaders = leaders.clone();
+        leaders.find(|sample| (&sample.node, sample.term) == (&sender.node, sender.term))
+    });
+    let returned_at = elected.map_or(responded_at, |sample| sample.time.max(responded_at));
+    let end = (returned_at + MIN_RATE_TIME).max(installed_at.last().copied().unwrap_or_default());
+    let end = end.min(recorded.marks.load_end).min(fault.window_end);
+    let others = |from: u64| {
+        let samples = recorded.samples.iter();
+        samples.filter(move |sample| {
+            sample.up && sample.node != node && (from..=end).contains(&sample.time)
+        })
+    };
+    let heads = others(returned_at).filter(|sample| sample.role == "leader");
+    let heads = Vec::from_iter(heads.filter_map(|sample| Some((sample.time, sample.applied?))));
+    // A log that has never been compacted says nothing about what is kept.
+    let logs = others(fault.effective?).filter_map(|sample| {
+        let first = sample.first_index.filter(|first| *first > 1)?;
+        Some(sample.applied?.saturating_sub(first))
+    });
+    Some(Race {
+        install_s: Race::install_time_s(returned_at, &installed_at),
+        entries_per_s: Race::growth_per_s(&heads),
+        retained_entries: logs.min(),
+    })
 }
 
 /// Returns the number of snapshots that the targets received because of this fault.

@@ -38,6 +38,9 @@ pub struct TunePlan {
     pub write_bytes: u64,
     /// The backup file or data directory from which the state comes, if it is not generated.
     pub source: Option<PathBuf>,
+    /// Whether the checked runs restore that backup too, as they do if it is the spec's `data`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub runs_have_source: bool,
     /// Whether the store can be timed in crash trials. Otherwise each trial is a run.
     pub has_crashes: bool,
     /// Whether one server is timed with the machine to itself, and the recovery of the cluster is composed from that.
@@ -56,6 +59,12 @@ pub struct TunePlan {
     /// The directory in which base states are cached, and its maximum size.
     pub cache: PathBuf,
     pub max_cache_bytes: u64,
+    /// Whether the links between the servers have a limited bandwidth.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_slow_link: bool,
+    /// The setting that retains the log, once a loop of snapshots has made the tuning try a longer log.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub raised_retention: Option<String>,
     pub design: Design,
     /// By variant, the time by which each restart of an empty cluster exceeded the median restart of an empty server.
     pub elections_ms: BTreeMap<usize, Vec<f64>>,

@@ -1,12 +1,13 @@
 //! The report of an experiment: one sentence, a row for each variant, one figure, and then the details.
 //!
-//! [`sentences`] words the advice, [`tables`] has the rows, [`figure`] draws them, and [`samples`] exports every sample. Sweeps over
+//! [`sentences`] words the advice and [`rejoin`] the margin of a follower, [`tables`] has the rows, [`figure`] draws them, and [`samples`] exports every sample. Sweeps over
 //! backups get the further sections of [`backups`]. A [`comparison`] has its own table and plots.
 
 mod backups;
 mod comparison;
 mod figure;
 pub(super) mod first_line;
+mod rejoin;
 mod samples;
 mod sentences;
 mod tables;

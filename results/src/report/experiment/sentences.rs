@@ -37,7 +37,11 @@ impl Report<'_> {
         } else {
             Vec::from_iter(first_line::tolerated(conclusion))
         };
+        // A loop is the reason for a change, or for the lack of any setting.
+        let looping = self.current().or(self.summary.rows.last());
+        let looping = looping.filter(|row| row.rejoin.is_some_and(|rejoin| rejoin.has_loop));
         std::iter::once(self.answer())
+            .chain(looping.and_then(|row| self.margin(row)))
             .chain(qualifications)
             .join(" ")
     }
@@ -120,9 +124,13 @@ impl Report<'_> {
     /// Formats the targets, as in `RTO 2.00 s and memory 2.0 GiB`.
     fn targets(&self) -> Option<String> {
         let limits = self.experiment.targets.limits().into_iter();
-        listed(&Vec::from_iter(limits.map(|(metric, limit)| {
-            format!("{} {}", metric.title(), metric.format(limit))
-        })))
+        let limits =
+            limits.map(|(metric, limit)| format!("{} {}", metric.title(), metric.format(limit)));
+        let mut all_targets = self.summary.rows.iter().flat_map(|row| &row.targets);
+        let rejoin = all_targets
+            .any(|target| target.metric == Metric::RejoinRate)
+            .then(|| "the target for rejoining".to_owned());
+        listed(&Vec::from_iter(rejoin.into_iter().chain(limits)))
     }
 
     fn current(&self) -> Option<&Row> {
@@ -255,7 +263,19 @@ impl Report<'_> {
 
     /// Describes the targets that a variant misses, or else those that are undecided.
     fn shortfall(&self, row: &Row) -> String {
+        if self.experiment.has_loop(row.variant) {
+            return "a follower keeps installing snapshots".into();
+        }
         let describe = |target: &TargetResult| {
+            if target.metric == Metric::RejoinRate {
+                return match target.reading {
+                    Measurement::Predicted(max) => format!(
+                        "a follower is predicted to rejoin only up to {}",
+                        target.metric.format(max)
+                    ),
+                    _ => "no follower was seen to rejoin with your state".into(),
+                };
+            }
             let subject = target
                 .fault
                 .map_or(format!("the {}", target.metric.title()), |fault| {
@@ -278,6 +298,9 @@ impl Report<'_> {
                     return format!(
                         "{subject} can take {value}, and restarts get slower with each checkpoint"
                     );
+                }
+                Some(Doubt::Shortfall) => {
+                    return format!("{subject} was measured at less than half of your write rate");
                 }
                 None => {}
             }
@@ -311,6 +334,9 @@ impl Report<'_> {
             .or(self.current());
         let mut remarks = Vec::from_iter(self.flat_recovery());
         remarks.extend(subject.into_iter().flat_map(|row| self.slower_faults(row)));
+        // The first line has the margin of a loop.
+        let rejoining = subject.filter(|row| row.rejoin.is_some_and(|rejoin| !rejoin.has_loop));
+        remarks.extend(rejoining.and_then(|row| self.margin(row)));
         remarks.extend(self.overdue_checkpoints());
         remarks.extend(self.alternative());
         remarks.extend(self.no_loss());

@@ -10,7 +10,7 @@ use itertools::Itertools;
 
 const LEGEND: &str = "Recovery times are medians. ≥ marks a lower bound, ~ a prediction, and a dash what was not measured.";
 /// What is known about a restart besides its time.
-const DETAILS: [Metric; 8] = [
+const DETAILS: [Metric; 10] = [
     Metric::WarmRto,
     Metric::CheckedRto,
     Metric::Election,
@@ -19,6 +19,8 @@ const DETAILS: [Metric; 8] = [
     Metric::Log,
     Metric::LogBytes,
     Metric::CatchUp,
+    Metric::Install,
+    Metric::LoadShare,
 ];
 
 impl Report<'_> {
@@ -28,7 +30,7 @@ impl Report<'_> {
         let mut rows = Rows::new(self.rows())
             .stacked()
             .text(axis, |row| self.label(row));
-        if !self.experiment.targets.limits().is_empty() {
+        if self.summary.rows.iter().any(|row| !row.targets.is_empty()) {
             rows = rows.text("targets", |row| self.status(row));
         }
         rows = rows.text("checks", |row| {
@@ -40,10 +42,20 @@ impl Report<'_> {
         for fault in self.faults() {
             rows = rows
                 .number(fault.name(), |row| {
+                    if fault == Fault::Lag && self.experiment.has_loop(row.variant) {
+                        return Some("never".into());
+                    }
                     row.fault(fault)
                         .map(|result| short(Metric::Rto, result.recovery.median))
                 })
                 .meaning(LEGEND);
+        }
+        if self.summary.rows.iter().any(|row| row.rejoin.is_some()) {
+            rows = rows
+                .number("rejoins up to", |row| {
+                    short(Metric::RejoinRate, row.rejoin.unwrap_or_default().max_writes_per_s)
+                })
+                .meaning("The write rate up to which a follower that needs a snapshot gets back in step.");
         }
         if self
             .summary
@@ -101,6 +113,7 @@ impl Report<'_> {
             .dedup()
             .join(", ");
         match row.status {
+            _ if self.experiment.has_loop(row.variant) => bad("snapshot loop"),
             _ if !missed.is_empty() => bad(format!("misses {missed}")),
             TargetStatus::Met if row.is_complete => good("met"),
             TargetStatus::Met => "provisional".into(),
@@ -218,7 +231,7 @@ fn verdict(check: &Check) -> Text {
     }
 }
 
-fn short(metric: Metric, reading: Measurement) -> String {
+pub(super) fn short(metric: Metric, reading: Measurement) -> String {
     match reading {
         Measurement::Missing(_) => "-".into(),
         Measurement::Predicted(value) => format!("~ {}", metric.format(value)),

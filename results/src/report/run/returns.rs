@@ -1,7 +1,8 @@
 //! Describes how servers caught up after faults.
 
 use crate::amounts::{count, ratio, size};
-use crate::analysis::measure::{CatchUp, CatchUpMethod, FaultSummary, MIN_LOOP_INSTALLS, Results};
+use crate::analysis::experiment::Rejoin;
+use crate::analysis::measure::{CatchUp, CatchUpMethod, FaultSummary, Margin, Results};
 
 /// Summarizes how many servers caught up by each means, and how many bytes that took.
 pub(super) fn catch_up_summary(results: &Results) -> Option<String> {
@@ -13,7 +14,7 @@ pub(super) fn catch_up_summary(results: &Results) -> Option<String> {
     };
     let catch_ups = || {
         all()
-            .filter(|(fault, catch_up)| !is_loop(fault, catch_up))
+            .filter(|(fault, catch_up)| !catch_up.is_loop(fault))
             .map(|(_, catch_up)| catch_up)
     };
     let mut parts: Vec<String> = [
@@ -48,7 +49,7 @@ pub(super) fn catch_up_summary(results: &Results) -> Option<String> {
         (n > 0).then(|| format!("{n} {name}{cost}"))
     })
     .collect();
-    let loops = all().filter(|(fault, catch_up)| is_loop(fault, catch_up));
+    let loops = all().filter(|(fault, catch_up)| catch_up.is_loop(fault));
     parts.extend(loops.map(|(_, catch_up)| {
         format!(
             "{} had not after {} snapshots",
@@ -58,13 +59,21 @@ pub(super) fn catch_up_summary(results: &Results) -> Option<String> {
     (!parts.is_empty()).then(|| parts.join(", "))
 }
 
-/// Returns whether a server has installed one snapshot after another, and has not rejoined.
-fn is_loop(fault: &FaultSummary, catch_up: &CatchUp) -> bool {
-    let has_rejoined = fault
-        .rto
-        .as_ref()
-        .is_some_and(|rto| rto.rejoin_ms.is_some());
-    catch_up.images >= MIN_LOOP_INSTALLS && !has_rejoined
+/// Describes the closest race between an install and the compaction of the log.
+pub(super) fn closest_race(results: &Results) -> Option<String> {
+    let replication = results.run.replication?;
+    let margins = results.faults.iter().flat_map(|fault| {
+        fault.returns.iter().filter_map(move |catch_up| {
+            Margin::new(
+                replication,
+                &catch_up.race_after(fault),
+                catch_up.is_loop(fault),
+            )
+        })
+    });
+    let closest = margins
+        .max_by(|a, b| (a.is_loop.cmp(&b.is_loop)).then(a.install_s.total_cmp(&b.install_s)))?;
+    Some(Rejoin::from(closest).sentence())
 }
 
 impl CatchUp {
@@ -90,7 +99,7 @@ impl CatchUp {
             ),
         };
         match (self.by, self.base) {
-            _ if is_loop(fault, self) => {
+            _ if self.is_loop(fault) => {
                 format!("{node} had not caught up after {snapshots}{bytes}.")
             }
             (CatchUpMethod::Log, _) => format!("{node} caught up from the log alone."),

@@ -20,6 +20,7 @@ pub(super) fn section(results: &Results, plots: &Plots) -> Section {
     });
     let facts = Facts::default()
         .with_any("caught up", returns::catch_up_summary(results))
+        .with_any("margin", returns::closest_race(results))
         .with_any("checkpoints", written);
     let section = Section::new("state", "Snapshots and checkpoints")
         .push(facts)

@@ -359,7 +359,10 @@ impl Description {
             at_path(&path(".variable"), setting.accept(&setting.default_text))?;
             at_path(&path(".try"), setting.to_try.iter().try_for_each(accept))?;
             if !setting.is_fixed() {
-                at_path(&path(".stock"), setting.stock.iter().try_for_each(accept))?;
+                // A stock value that is never applied is only shown, so it may be a description.
+                if !setting.keep_default {
+                    at_path(&path(".stock"), setting.stock.iter().try_for_each(accept))?;
+                }
             }
             let is_value = |name: &Placeholder| match name.name.as_str() {
                 "value" => Ok(()),

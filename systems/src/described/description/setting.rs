@@ -18,6 +18,9 @@ pub struct Setting {
     pub default: Template,
     /// The value that the store uses when it is not configured, if that is not `default`.
     pub(in crate::described) stock: Option<Template>,
+    /// Whether `default` also applies where the other settings get their `stock` values, because the checks assume it.
+    #[serde(default)]
+    pub(super) keep_default: bool,
     /// The setting as the store's own configuration has it, with `{value}`. By default, it is the argument or the line that uses it.
     pub(in crate::described) line: Option<Template>,
     /// An environment variable that overrides the default when it is set.
@@ -34,8 +37,11 @@ pub struct Setting {
     pub one_of: Vec<Template>,
     /// An explanation, for `shakedown list`.
     pub help: String,
-    /// Declares the setting to be a checkpoint interval, for sweeps and tunings.
+    /// Declares the setting to be a checkpoint interval or the store's capacity, for sweeps and tunings.
     pub means: Option<SettingMeaning>,
+    /// Marks the intervals of which the first to be reached starts a checkpoint.
+    #[serde(default)]
+    pub(in crate::described) whichever_first: bool,
     /// Alternative values that tuning compares with the current one, for a setting that may affect recovery time.
     #[serde(default, rename = "try")]
     pub to_try: Vec<Template>,
@@ -60,7 +66,6 @@ pub struct Setting {
 /// The meaning of a setting, in system-independent terms.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-#[expect(clippy::enum_variant_names, reason = "descriptions use these names")]
 pub enum SettingMeaning {
     IntervalEntries,
     IntervalBytes,
@@ -70,6 +75,8 @@ pub enum SettingMeaning {
     /// Redis's `save` format: pairs of seconds and a minimum number of changes. The pair that is reached first
     /// gives the interval. An empty value means never.
     IntervalSecondsChanges,
+    /// The size of the data at which the store refuses writes.
+    CapacityBytes,
 }
 
 impl Setting {
@@ -83,6 +90,7 @@ impl Setting {
         Self {
             default: text(default),
             stock: None,
+            keep_default: false,
             line: None,
             variable: None,
             secret: None,
@@ -97,6 +105,7 @@ impl Setting {
                 .collect(),
             help: help.to_owned(),
             means: None,
+            whichever_first: false,
             to_try: Vec::new(),
             draw: Vec::new(),
             draw_since: None,
@@ -112,6 +121,7 @@ impl Setting {
     pub(in crate::described) fn complete(&mut self, name: &str, here: &str) {
         self.unit = match self.interval_unit(name) {
             _ if !self.is_numeric() => None,
+            _ if self.means == Some(SettingMeaning::CapacityBytes) => Some(Unit::Bytes),
             Some(crate::Unit::Bytes) => Some(Unit::Bytes),
             Some(crate::Unit::Seconds) => Some(Unit::Seconds),
             _ => Unit::from_name(name),
@@ -131,6 +141,7 @@ impl Setting {
             && default.ends_with(char::is_alphabetic)
             && text::units::duration(&default).is_some();
         Some(match (self.means?, Unit::from_name(name)) {
+            (SettingMeaning::CapacityBytes, _) => return None,
             (SettingMeaning::IntervalEntries, _) => crate::Unit::Entries,
             (SettingMeaning::IntervalPercent, _) => crate::Unit::Percent,
             (SettingMeaning::IntervalSecondsChanges, _) => crate::Unit::SecondsAndChanges,
@@ -196,7 +207,7 @@ impl Setting {
     }
 
     pub(crate) fn is_fixed(&self) -> bool {
-        self.one_of.len() == 1
+        self.keep_default || self.one_of.len() == 1
     }
 
     pub(crate) fn values_to_try(&self) -> Vec<String> {

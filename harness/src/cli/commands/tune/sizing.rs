@@ -5,12 +5,11 @@ use crate::exit::{At as _, Failure, Result};
 use crate::experiment::tune::setup;
 use crate::experiment::why_no_disks;
 use crate::run::prepare::ValidatedTest;
-use crate::run::session;
+use crate::run::{data, session};
 use crate::spec::{Adaptable, Background, Size, Span, TestSpec};
 use clap::Args;
 use results::experiment::{Experiment, Fault, TunePlan};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 /// Default state size, and the same for less than the default time. It is reduced if the store is too slow for it.
 const DEFAULT_STATE_BYTES: (u64, u64) = (64 << 20, 16 << 20);
@@ -18,7 +17,6 @@ const QUICK_STATE_BYTES: u64 = 4 << 20;
 const MAX_VALUE_BYTES: u64 = 1 << 20;
 const MIN_STATE_BYTES: u64 = 1 << 20;
 const MAX_STATE_BYTES: u64 = 1 << 50;
-const DEFAULT_ABSENCE: Duration = Duration::from_secs(10);
 const DEFAULT_CACHE_BYTES: u64 = 10 << 30;
 /// The keys that the load adds to the user's data have at most this fraction of their size, as a divisor.
 const MAX_GROWTH_DIVISOR: u64 = 100;
@@ -63,7 +61,22 @@ impl SizingArgs {
         *self != Self::default()
     }
 
-    pub(crate) fn apply(&self, spec: &mut TestSpec) -> Result<()> {
+    /// `after` has the faults that were asked for by name.
+    pub(crate) fn apply(&self, spec: &mut TestSpec, after: &[Fault]) -> Result<()> {
+        // The runs that time a catch-up need the user's data and disks too. Other runs only check, and are quicker without.
+        let applies_to_runs = after.contains(&Fault::Lag) && self.downtime.is_none();
+        if let Some(source) = &self.source {
+            spec.data = (applies_to_runs && source.is_file()).then(|| source.clone());
+        } else if spec.data.is_some() && self.state.is_some() {
+            return Err(Failure::usage(
+                "--state: the spec has `data`, which determines the state",
+            ));
+        }
+        if applies_to_runs && (self.disk_bandwidth.is_some() || self.disk_latency.is_some()) {
+            let speed = spec.disk_speed.get_or_insert_default();
+            speed.bandwidth = self.disk_bandwidth.or(speed.bandwidth);
+            speed.latency = self.disk_latency.or(speed.latency);
+        }
         if let Some(size) = self.state {
             spec.prefill = size;
             spec.make_explicit(Adaptable::Prefill);
@@ -81,7 +94,7 @@ impl SizingArgs {
                     (self.state.unwrap_or(spec.prefill).0 / size.0 / LARGE_VALUES_DIVISOR).max(1);
             }
         }
-        if let Some(source) = &self.source {
+        if let Some(source) = &self.source.clone().or(spec.data.clone()) {
             let resolved = source.canonicalize().usage_at(source)?;
             let bytes = testbed::files::bytes(&resolved).map_err(Failure::usage)?;
             if bytes == 0 {
@@ -154,14 +167,10 @@ pub fn complete(
         if let Some(need) = unmet.into_iter().flatten().next() {
             return Err(Failure::usage(format!("{flag} needs {need}")));
         }
-        if is_lag {
-            // A run can neither start from the user's data, nor limit a disk.
-            plan.downtime_s = flags
-                .downtime
-                .map_or(DEFAULT_ABSENCE, |time| time.0)
-                .as_secs_f64();
-            plan.is_isolated = false;
-        }
+    }
+    if let Some(downtime) = flags.downtime {
+        plan.downtime_s = downtime.0.as_secs_f64();
+        plan.is_isolated = false;
     }
     let cache = args.store.runs.join(CACHE);
     if plan.has_crashes && !fixes_prefill(args) {
@@ -177,11 +186,14 @@ pub fn complete(
     let limits_costs = experiment.targets.limits_costs();
     let needs_cluster = flags.shared_machine || limits_costs && flags.source.is_none();
     plan.is_isolated &= !needs_cluster || spec.nodes == 1;
-    if let Some(source) = &flags.source {
+    if let Some(source) = flags.source.as_ref().or(spec.data.as_ref()) {
         plan.source = Some(check_source(source, plan, args, checked)?);
     }
-    plan.disk_bytes_per_s = flags.disk_bandwidth.map(|size| size.0);
-    plan.disk_latency_ms = flags.disk_latency.map(|time| time.0.as_secs_f64() * 1e3);
+    plan.runs_have_source = spec.data.is_some();
+    let speed = spec.disk_speed.unwrap_or_default();
+    plan.disk_bytes_per_s = flags.disk_bandwidth.or(speed.bandwidth).map(|size| size.0);
+    let latency = flags.disk_latency.or(speed.latency);
+    plan.disk_latency_ms = latency.map(|time| time.0.as_secs_f64() * 1e3);
     plan.cache = std::path::absolute(&cache).usage_at(&cache)?;
     plan.max_cache_bytes = flags.cache_size.map_or(DEFAULT_CACHE_BYTES, |size| size.0);
     check_environment(plan, &session::choose_environment(checked)?.name)?;
@@ -218,19 +230,14 @@ fn check_source(
         return refuse("a varied setting cannot change on existing data");
     }
     if !resolved.is_dir() {
-        match system.backups().zip(tunable.backup_file()) {
-            Some((backups, _)) => backups.check_installed()?,
-            None => {
-                return refuse(
-                    "a backup file needs `backup` and `tuning.backup-file` in the store's description; pass a data directory instead",
-                );
-            }
+        if let Err(why) = data::check_restorable(system.as_ref()) {
+            return refuse(&format!("{why}; pass a data directory instead"));
         }
     } else if plan.is_remote {
         return refuse(
             "on other machines, a server could reach the peers that a data directory names; pass a backup file instead",
         );
-    } else if !plan.is_isolated {
+    } else if !plan.is_isolated || args.after.contains(&Fault::Lag) {
         return refuse("a data directory starts only one server; pass a backup file instead");
     } else if existing.is_some_and(|path| path.starts_with(&resolved)) {
         return refuse("the tuning would be written into it; pass --runs with another directory");

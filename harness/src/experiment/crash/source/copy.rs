@@ -12,14 +12,6 @@ use std::path::{Path, PathBuf};
 const OWN_DIRECTORY: u32 = 0o700;
 const OWN_FILE: u32 = 0o600;
 
-/// Creates a directory that only its owner can enter. Servers and restore tools choose the modes of the files that they write
-/// below it, and the original may have been private only because of its parent.
-pub fn make_private(directory: &Path) -> Result<()> {
-    fs::create_dir_all(directory)
-        .and_then(|()| fs::set_permissions(directory, Permissions::from_mode(OWN_DIRECTORY)))
-        .harness_at(directory)
-}
-
 /// Returns the directory that `source` corresponds to, given the `data` of a new server: that one, or the subdirectory in which the
 /// server keeps all its files. Returns `None` if `source` has no name in common with either.
 pub fn target(source: &Path, data: &Path) -> Result<Option<PathBuf>> {

@@ -2,8 +2,8 @@
 
 use super::planner::{Layout, Planner};
 use super::{AGEING_SHARE, CYCLES_TO_ALIGN, WATCHED_SHARE};
-use crate::experiment::crash::intervals::ENTRY_BYTES;
 use crate::experiment::crash::intervals::{MAX_CYCLE_SHARE, PACED_SHARE, is_time, target_log};
+use crate::run::replication::ENTRY_BYTES;
 use crate::spec::Span;
 use itertools::Itertools;
 use results::amounts::{count, size};
@@ -19,8 +19,9 @@ const SETTLING_S: f64 = 2.0;
 const FAULT_S: (f64, f64) = (1.5, 2.0);
 /// `lag` takes at least this long to isolate its follower, and to see it stay in step.
 const MIN_LAG_S: f64 = 4.0;
-/// A run leaves all but this share of the cluster's speed to its clients and its faults.
-const BACKGROUND_SHARE: f64 = 0.25;
+/// A run leaves all but this share of the cluster's speed to its clients and its faults. The second applies if the answer depends on
+/// a catch-up, which must have the user's load.
+const BACKGROUND_SHARES: (f64, f64) = (0.25, 0.6);
 /// Number of copies of the state on disk: the base, the running server's, and those of its crash.
 const COPIES: f64 = 3.0;
 
@@ -39,9 +40,19 @@ impl Planner<'_> {
         }
         let (capacity, design) = (self.capacity, &layout.design);
 
+        let judges_catch_up = self
+            .experiment
+            .judged
+            .iter()
+            .any(|fault| !fault.takes_service());
+        let share = if judges_catch_up || self.plan.has_slow_link {
+            BACKGROUND_SHARES.1
+        } else {
+            BACKGROUND_SHARES.0
+        };
         let run_writes_per_s = design
             .writes_per_s
-            .min(BACKGROUND_SHARE * capacity.speed.max_per_s / self.cluster_slowdown());
+            .min(share * capacity.speed.max_per_s / self.cluster_slowdown());
         let logs = (0..design.variants.len()).map(|variant| {
             target_log(
                 design,
@@ -61,10 +72,13 @@ impl Planner<'_> {
 
     /// Returns the time until the required cells are complete.
     pub(super) fn required_s(&self, layout: &Layout) -> f64 {
+        self.base_s(layout) + cells_s(layout.cells.iter().filter(|cell| cell.priority == 0))
+    }
+
+    /// Returns the time to load the base state.
+    pub(super) fn base_s(&self, layout: &Layout) -> f64 {
         let bytes = layout.design.prefill_bytes as f64;
-        let base_s = bytes / self.capacity.load_bytes_per_s
-            + 2.0 * bytes * self.capacity.settling_s_per_byte;
-        base_s + cells_s(layout.cells.iter().filter(|cell| cell.priority == 0))
+        bytes / self.capacity.load_bytes_per_s + 2.0 * bytes * self.capacity.settling_s_per_byte
     }
 
     /// Returns the time until all cells are complete.
@@ -200,7 +214,7 @@ impl Planner<'_> {
             ));
         }
         if design.prefill_bytes < layout.state_bytes {
-            lines.push(format!("  predicted: your state of {}, which does not fit into the time (--for) or the memory", size(layout.state_bytes)));
+            lines.push(format!("  predicted: your state of {}, which does not fit into the time (--for), the memory or the store's capacity", size(layout.state_bytes)));
         }
         lines.extend(
             experiment

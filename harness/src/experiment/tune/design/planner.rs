@@ -6,19 +6,22 @@
 
 use super::{CYCLES_TO_ALIGN, HEADROOM, MAX_CHECK_STATE_BYTES};
 use crate::experiment::crash::capacity::Capacity;
-use crate::experiment::crash::intervals::{LOG_FILL, is_time, writes_per_unit};
+use crate::experiment::crash::intervals::{LOG_FILL, first_trigger, interval_writes, is_time};
 use crate::run::load::prefill::VALUE;
 use itertools::Itertools;
 use results::amounts::{size, two_digits};
 use results::experiment::{
     BASELINE, Cell, Design, Experiment, Fault, MIN_SAMPLES, Method, TunePlan,
 };
+use std::collections::BTreeMap;
 use systems::IntervalSetting;
 
 /// A state is not reduced below this size.
 const MIN_STATE_BYTES: u64 = 4 << 20;
 /// Share of the time in which a reduced state must have its answer. The estimates come from a small sample of the state.
 const PLANNED_SHARE: f64 = 0.8;
+/// A state that cannot be predicted is kept even without time for all samples, if it takes at most this share to load.
+const MAX_LOADING_SHARE: f64 = 0.1;
 /// Shares of the time budget for all crash trials, with and without timed runs beside them.
 const CRASH_SHARES: (f64, f64) = (0.45, 0.8);
 /// Number of values that a crash trial's time is planned for, unless the user gives them.
@@ -36,6 +39,8 @@ const RUN_STATE_SHARES: (f64, f64) = (0.04, 0.08);
 const FAULTS_PER_RUN: u32 = 3;
 /// Assumed memory of a server for each byte of its state.
 const MEMORY_PER_BYTE: u64 = 2;
+/// Assumed size that a store counts for each byte of its state, with its index and the old versions of the overwritten keys.
+const STORED_PER_BYTE: u64 = 2;
 
 /// Share of the time in which a plan must have all its samples to count as complete. The pilot and the elections need the rest.
 const COMPLETE_SHARE: f64 = 0.92;
@@ -89,6 +94,10 @@ pub struct Planner<'a> {
     pub experiment: &'a Experiment,
     pub plan: &'a TunePlan,
     pub setting: IntervalSetting,
+    /// The other intervals that start the same checkpoints.
+    pub other_triggers: Vec<IntervalSetting>,
+    /// The size of the data at which the store refuses writes.
+    pub max_state_bytes: Option<u64>,
     /// The store's other settings that may change a recovery, each with the values to try.
     pub suggestions: Vec<(&'static str, Vec<String>)>,
     pub capacity: Capacity,
@@ -98,6 +107,12 @@ impl Planner<'_> {
     /// Returns the plan with the largest state whose required cells fit into the time, or why there is not enough disk space.
     pub fn lay_out(&self) -> Result<Layout, String> {
         let (capacity, requested_bytes) = (self.capacity, self.experiment.state_bytes);
+        // A catch-up is not predicted for a larger state, so a smaller one could not answer the question.
+        let is_predictable = self
+            .experiment
+            .judged
+            .iter()
+            .any(|fault| fault.takes_service());
         let can_reduce = self.plan.source.is_none() && self.plan.has_crashes;
         let halved = |bytes: &u64| {
             Some(bytes / 2 / VALUE * VALUE).filter(|half| *half >= MIN_STATE_BYTES && can_reduce)
@@ -106,8 +121,11 @@ impl Planner<'_> {
             std::iter::successors(Some(requested_bytes), halved).map(|bytes| self.with(bytes)),
         );
         let has_memory = |layout: &Layout| {
-            MEMORY_PER_BYTE * capacity.nodes * layout.design.prefill_bytes
-                <= capacity.free_memory_bytes
+            let bytes = layout.design.prefill_bytes;
+            MEMORY_PER_BYTE * capacity.nodes * bytes <= capacity.free_memory_bytes
+                && self
+                    .max_state_bytes
+                    .is_none_or(|max| STORED_PER_BYTE * bytes <= max)
         };
         let fits = |layout: &Layout| {
             // A measurement is worth more than a prediction, even without a reserve.
@@ -115,9 +133,9 @@ impl Planner<'_> {
                 self.plan.fixed_prefill && layout.design.prefill_bytes == requested_bytes;
             let has_disk = is_requested || layout.disk_bytes <= capacity.free_disk_bytes;
             let share = if is_requested { 1.0 } else { PLANNED_SHARE };
-            has_memory(layout)
-                && has_disk
-                && self.required_s(layout) <= share * self.experiment.left_s()
+            let has_time = self.required_s(layout) <= share * self.experiment.left_s();
+            let loads_in_time = self.base_s(layout) <= MAX_LOADING_SHARE * self.experiment.left_s();
+            has_memory(layout) && has_disk && (has_time || !is_predictable && loads_in_time)
         };
         // A reduced state needs further variants for its prediction, so it may take longer than the full one.
         let is_full_quicker = has_memory(&layouts[0])
@@ -260,14 +278,21 @@ impl Planner<'_> {
         variant: usize,
         state_bytes: u64,
     ) -> Option<f64> {
-        let key = self.setting.key;
-        let value = design.variants[variant]
-            .get(key)
-            .or(self.plan.settings.get(key))?;
-        Some(
-            self.setting.number(value, design.writes_per_s)? as f64
-                * writes_per_unit(self.setting.unit, self.plan, design, state_bytes),
-        )
+        let (trigger, settings) = self.trigger(design, variant);
+        interval_writes(trigger, &settings, (self.plan, design), state_bytes)
+    }
+
+    /// Returns the interval that starts the checkpoints of a variant, and the variant's settings.
+    pub(crate) fn trigger(
+        &self,
+        design: &Design,
+        variant: usize,
+    ) -> (IntervalSetting, BTreeMap<String, String>) {
+        let mut settings = self.plan.settings.clone();
+        settings.extend(design.variants[variant].clone());
+        let others = &self.other_triggers;
+        let trigger = first_trigger(self.setting, others, &settings, (self.plan, design));
+        (trigger, settings)
     }
 
     /// Orders the variants: the current one, the shortest interval, and then the others from the quickest to measure.
@@ -346,6 +371,9 @@ impl Planner<'_> {
                     wanted,
                     per_trial,
                     priority: priority as u32,
+                    goes_first: self.plan.has_slow_link
+                        && (variant, fault) == (BASELINE, Fault::Lag)
+                        && method != Method::Check,
                     state_bytes,
                     ..Cell::new(cells.len() as u32 + 1, variant, fault, method)
                 });
@@ -364,7 +392,8 @@ impl Planner<'_> {
             {
                 let is_needed = fault == Fault::Control
                     || self.experiment.judged.contains(&fault)
-                    || fault.may_lose() && self.experiment.targets.rpo_s.is_some();
+                    || fault.may_lose() && self.experiment.targets.rpo_s.is_some()
+                    || fault == Fault::Lag && self.plan.has_slow_link;
                 match self.method(fault) {
                     Method::Crash => add(variant, fault, Method::Crash, answer, state_bytes),
                     _ if is_needed => add(variant, fault, Method::Run, answer, run_bytes),
@@ -400,16 +429,17 @@ impl Planner<'_> {
 
     /// Returns the state of a timed run, which loads its own.
     fn run_state_bytes(&self, design: &Design) -> u64 {
-        if !self.plan.has_crashes {
+        if !self.plan.has_crashes || self.plan.runs_have_source {
             return design.prefill_bytes;
         }
         if self.plan.source.is_some() {
             return design.prefill_bytes.min(MAX_CHECK_STATE_BYTES);
         }
-        let needs_state = self.experiment.judged.iter().any(|fault| {
-            self.method(*fault) == Method::Run
-                && !matches!(fault, Fault::Partition | Fault::PauseLeader)
-        });
+        let needs_state = self.plan.has_slow_link
+            || self.experiment.judged.iter().any(|fault| {
+                self.method(*fault) == Method::Run
+                    && !matches!(fault, Fault::Partition | Fault::PauseLeader)
+            });
         let share = if needs_state {
             RUN_STATE_SHARES.1
         } else {

@@ -55,6 +55,8 @@ fn plan(
         experiment: &experiment,
         plan: &plan,
         setting,
+        other_triggers: Vec::new(),
+        max_state_bytes: None,
         suggestions: Vec::new(),
         capacity,
     };

@@ -7,7 +7,7 @@
 use super::Trials;
 use super::loss::Search;
 use crate::exit::{Failure, Result};
-use crate::experiment::crash::intervals::is_time;
+use crate::experiment::crash::intervals::{first_trigger, is_time};
 use crate::experiment::crash::page_cache::PageCache;
 use crate::experiment::crash::{
     Absence, Crash, Crashed, Fill, FilledLog, Loss, Moment, Tail, Writer, state_timeout,
@@ -18,7 +18,7 @@ use crate::experiment::{blame_store, queue};
 use crate::run::prepare::ValidatedTest;
 use itertools::Itertools;
 use results::amounts::duration;
-use results::experiment::{Experiment, Fault, Method, Metric, Trial, rank};
+use results::experiment::{Experiment, Fault, MIN_SAMPLES, Method, Metric, Trial, rank};
 use results::{Measurement, MissingReason};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -94,7 +94,12 @@ impl Trials<'_> {
             design: &self.plan.design,
             targets: self.targets,
             budget_s: self.budget_s,
-            setting: self.interval_setting(&checked)?,
+            setting: first_trigger(
+                self.interval_setting(&checked)?,
+                &checked.system.other_triggers(&self.plan.interval_setting),
+                &checked.settings(),
+                (&self.plan, &self.plan.design),
+            ),
             is_clonable: self.is_clonable(&checked),
             seed: tasks[0].seed,
             progress: self.session.progress(),
@@ -190,6 +195,13 @@ impl CrashTrial<'_> {
         if let Some(part) = parts.get_mut(&Fault::Lag) {
             self.catch_up(&writer, part).await?;
         }
+        // A cluster with a follower in a loop never settles.
+        let has_loop = parts
+            .values()
+            .any(|part| part.value(Metric::Loops).is_some());
+        if has_loop {
+            parts.remove(&Fault::Control);
+        }
         if let Some(part) = parts.get_mut(&Fault::Control) {
             writer
                 .measure_costs(part, was_full, self.trials.left_s())
@@ -220,7 +232,13 @@ impl CrashTrial<'_> {
             Some(_) => return Moment::FullLog,
             None => cycle,
         };
-        let is_short = CYCLES_TO_ALIGN * cycle.as_secs_f64() <= WATCHED_SHARE * design.trial_s
+        // The rounds after the planned ones confirm an answer, and have time for a log that is filled at the user's rate.
+        let watched_s = if self.round > MIN_SAMPLES {
+            design.trial_s
+        } else {
+            WATCHED_SHARE * design.trial_s
+        };
+        let is_short = CYCLES_TO_ALIGN * cycle.as_secs_f64() <= watched_s
             && self
                 .trials
                 .restarts()
@@ -392,13 +410,10 @@ impl CrashTrial<'_> {
             limit: self.timeout(),
             round: self.round,
         };
-        let (time_s, snapshot) = self
-            .trials
+        self.trials
             .restarts()
-            .catch_up(self.checked, &absence, self.tail.progress)
+            .catch_up(self.checked, &absence, self.tail.progress, part)
             .await?;
-        part.add(Metric::CatchUp, time_s);
-        part.add_value(Metric::Transfers, snapshot.map(f64::from));
         self.trials.restarts().continue_warm(self.checked).await
     }
 }

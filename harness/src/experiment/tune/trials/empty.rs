@@ -30,26 +30,35 @@ impl Trials<'_> {
         Ok(())
     }
 
-    /// Returns the variant whose elections a variant has: the first one that differs from it only in its interval or its state.
+    /// Returns the variant whose elections a variant has: the first one that differs from it only in its interval, its retention or its state.
     pub(super) fn electing_variant(&self, variant: usize) -> usize {
+        let plan = &self.plan;
+        let may_affect_election = |key: &String| {
+            *key != plan.interval_setting
+                && key != STATE_SIZE
+                && Some(key) != plan.raised_retention.as_ref()
+        };
         let others = |variant: usize| {
-            self.plan.design.variants[variant]
-                .iter()
-                .filter(|(key, _)| **key != self.plan.interval_setting && *key != STATE_SIZE)
+            let changes = plan.design.variants[variant].iter();
+            changes.filter(|(key, _)| may_affect_election(key))
         };
         (0..variant)
             .find(|earlier| others(*earlier).eq(others(variant)))
             .unwrap_or(variant)
     }
 
-    /// Measures the elections of a variant, unless they are known or all servers are timed.
+    /// Measures the elections of a variant, unless they are known or no restart of a single server is timed.
     pub(super) async fn measure_elections(
         &mut self,
         experiment: &mut Experiment,
         variant: usize,
     ) -> Result<()> {
         let (nodes, variant) = (self.engine.base.nodes, self.electing_variant(variant));
-        if self.timed_nodes() == nodes || self.plan.elections_ms.contains_key(&variant) {
+        let has_restarts = self.plan.faults.iter().any(|fault| fault.hits_all());
+        if !has_restarts
+            || self.timed_nodes() == nodes
+            || self.plan.elections_ms.contains_key(&variant)
+        {
             return Ok(());
         }
         self.note("measuring the election");

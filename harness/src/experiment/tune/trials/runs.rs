@@ -5,7 +5,7 @@ use crate::exit::Result;
 use crate::experiment::checked_run::schedule::{DOWN, QUIET};
 use crate::experiment::checked_run::{CellPlan, CellPlanner, Pace, Runs, SharedSetup};
 use crate::experiment::queue::Task;
-use crate::spec::{Size, Span};
+use crate::spec::{Size, Span, TestSpec};
 use results::experiment::{BASELINE, Cell, Check, Experiment, Fault, Method, Metric, Trial};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -18,6 +18,10 @@ const MIN_OPS_MARGIN: f64 = 1.5;
 const MAX_GAP: Duration = Duration::from_millis(1_200);
 /// The range of the pauses between faults: if the age of the log does not matter to the RTO, and if it does.
 const SPREADS: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(5));
+/// During a catch-up, the checked clients and the probes may add this share to the write rate. They keep at least this speed.
+const MAX_OTHER_WRITES_SHARE: f64 = 0.25;
+const MIN_CHECKED_RATE: u64 = 20;
+const MAX_PROBE_INTERVAL: Duration = Duration::from_millis(250);
 const UNDECLARED_LOSS: &str = "the store loses acknowledged writes in such a crash, and its description does not say which it may lose";
 
 impl Trials<'_> {
@@ -125,6 +129,12 @@ impl Trials<'_> {
         if let Some(background) = &mut base.background {
             background.rate = (self.plan.design.run_writes_per_s as u64).max(1);
         }
+        if base.data.is_some() {
+            base.prefill = Size(0);
+        }
+        if !cell.fault.takes_service() && cell.fault != Fault::Control {
+            limit_other_writes(&mut base);
+        }
         crate::run::load::prefill::remove_unsupported(&mut base, current.system.as_ref());
         // A crash trial times the return of a follower that was killed.
         let fault = if (cell.fault, cell.method) == (Fault::Lag, Method::Check) {
@@ -145,6 +155,9 @@ impl Trials<'_> {
             &BTreeMap::new(),
         )?;
         plan.wanted = cell.wanted;
+        if let Some(replication) = &mut plan.replication {
+            replication.writes_per_s = self.plan.design.writes_per_s;
+        }
         // A loss would be a violation here, and the crash trials have seen none, so power losses can follow each other in one run.
         let checked = self.checked(cell.variant)?;
         if fault == Fault::PowerLoss
@@ -162,6 +175,25 @@ impl Trials<'_> {
         }
         Ok(plan)
     }
+}
+
+/// Slows down the checked clients and the probes if they would add much to the user's write rate. A follower would otherwise lose a
+/// race that it wins in production.
+fn limit_other_writes(spec: &mut TestSpec) {
+    let Some(background) = &spec.background else {
+        return;
+    };
+    // About half of the operations write, and one of two probes.
+    let other_writes_per_s = spec.rate as f64 / 2.0 + spec.probe_every.0.as_secs_f64().recip();
+    let excess = other_writes_per_s / (MAX_OTHER_WRITES_SHARE * background.rate as f64);
+    if excess <= 1.0 {
+        return;
+    }
+    spec.rate = ((spec.rate as f64 / excess) as u64).max(MIN_CHECKED_RATE.min(spec.rate));
+    let slower = spec.probe_every.0.mul_f64(excess).min(MAX_PROBE_INTERVAL);
+    let slower = Span(Duration::from_millis(slower.as_millis() as u64));
+    spec.probe_every = spec.probe_every.max(slower);
+    spec.min_ops = spec.min_ops.min(spec.rate);
 }
 
 /// Returns whether the settings of a store say what it may lose in a crash.

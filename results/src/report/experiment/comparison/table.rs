@@ -32,6 +32,7 @@ impl StandingsRow {
             (_, Partition) => "recovery from an isolated leader",
             (_, KillAll) => "cold restart of all servers",
             (_, KillFollower) => "catch-up of a killed follower",
+            (Metric::RejoinRate, _) => "a follower rejoins up to",
             (_, Lag) => "catch-up past compaction",
             (Metric::Throughput, _) => "sustained write rate",
             (Metric::P50, _) => "p50 at the common rate",

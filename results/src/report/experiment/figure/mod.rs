@@ -3,6 +3,7 @@
 //! Each variant has a column. The curves of a second setting stand side by side, so that they share the vertical axes.
 
 pub(super) mod panel;
+mod rejoin;
 pub(super) mod scale;
 
 use super::{Report, counted};
@@ -24,6 +25,7 @@ const WIDE_COLUMN: u32 = 135;
 /// The heights of a row of verdicts, of the panels' plots, and of the key.
 const VERDICT_HEIGHT: u32 = 34;
 const RTO_HEIGHT: u32 = 220;
+const REJOIN_HEIGHT: u32 = 170;
 const RPO_HEIGHT: u32 = 90;
 const COST_HEIGHT: u32 = 170;
 const KEY_HEIGHT: u32 = 44;
@@ -50,10 +52,14 @@ impl Report<'_> {
         let plots = [
             VERDICT_HEIGHT * self.faults().len().max(1) as u32,
             RTO_HEIGHT,
+            REJOIN_HEIGHT,
             RPO_HEIGHT,
             COST_HEIGHT,
         ];
-        let heights = plots.map(|plot| plot + columns.panel_margin());
+        let mut heights = plots.map(|plot| plot + columns.panel_margin());
+        if rows.iter().all(|row| row.rejoin.is_none()) {
+            heights[2] = 0;
+        }
         let size = (columns.width, heights.iter().sum::<u32>() + KEY_HEIGHT);
         render(size, "Correctness, RTO, RPO and costs", |root| {
             self.draw(root, &rows, &columns, heights)
@@ -86,13 +92,17 @@ impl Report<'_> {
         }
     }
 
-    fn draw(&self, root: &Area<'_>, rows: &[&Row], columns: &Columns, heights: [u32; 4]) -> Drawn {
+    fn draw(&self, root: &Area<'_>, rows: &[&Row], columns: &Columns, heights: [u32; 5]) -> Drawn {
         let (verdicts, rest) = root.split_vertically(heights[0]);
         let (rto, rest) = rest.split_vertically(heights[1]);
-        let (rpo, rest) = rest.split_vertically(heights[2]);
-        let (costs, key) = rest.split_vertically(heights[3]);
+        let (rejoin, rest) = rest.split_vertically(heights[2]);
+        let (rpo, rest) = rest.split_vertically(heights[3]);
+        let (costs, key) = rest.split_vertically(heights[4]);
         self.draw_verdicts(&verdicts, rows, columns)?;
         self.draw_rto(&rto, rows, columns)?;
+        if heights[2] > 0 {
+            rejoin::draw(&rejoin, rows, columns)?;
+        }
         self.draw_rpo(&rpo, rows, columns)?;
         self.draw_costs(&costs, rows, columns)?;
         let center = (columns.width - panel::LEGEND_WIDTH + panel::LABEL_WIDTH) as i32 / 2;
@@ -140,6 +150,14 @@ impl Report<'_> {
                 (has_checkpoint || !takes_checkpoints)
                     && (*fault != Fault::Lag || check.transfers > Some(0))
             });
+            if *fault == Fault::Lag && self.experiment.has_loop(row.variant) {
+                let lines = [
+                    "✗ loop".into(),
+                    counted(check.and_then(|check| check.transfers), "transfer"),
+                ];
+                panel.tile((x as f64, y as f64), (RGBColor(250, 215, 210), INK), lines)?;
+                continue;
+            }
             let (fill, ink) = match check.map(|check| check.verdict) {
                 Some(Validity::Valid) if !is_exercised => (RGBColor(222, 232, 243), INK),
                 Some(Validity::Valid) => (RGBColor(214, 240, 222), INK),

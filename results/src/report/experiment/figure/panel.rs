@@ -169,6 +169,16 @@ impl<'a, 'b: 'a> Panel<'a, 'b> {
         self.chart.draw_series(texts).map(drop)
     }
 
+    /// Writes a text at the top of each column.
+    pub(super) fn head_columns(&mut self, texts: impl Iterator<Item = String>) -> Drawn {
+        let top = self.chart.y_range().end;
+        let style = font(14).pos(Pos::new(HPos::Center, VPos::Top));
+        let texts = texts.enumerate().map(|(place, text)| {
+            EmptyElement::at((place as f64, top)) + Text::new(text, (0, 4), style.clone())
+        });
+        self.chart.draw_series(texts).map(drop)
+    }
+
     /// Draws the series, their legend, and a named line for each target.
     pub fn plot(&mut self, all: &[Series], targets: &[(f64, String)]) -> Drawn {
         for (limit, name) in targets {
