@@ -28,6 +28,9 @@ pub(crate) fn conditions(spec: &TestSpec, system: &dyn System) -> Option<Replica
             LogUnit::Entries => kept.amount as f64,
             LogUnit::Bytes => kept.amount as f64 / entry_bytes,
         }),
+        shows_retention: system
+            .monitor()
+            .is_some_and(|monitor| monitor.retained_entries().is_none()),
         interval_writes: match interval {
             // A buffer of recent bytes wraps around, whenever the checkpoints come.
             Some(Interval::Entries(entries)) if retention.is_none() || retains_entries => {

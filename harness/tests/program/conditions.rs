@@ -38,7 +38,7 @@ fn a_test_starts_from_a_backup_and_keeps_its_copies_private() {
     assert_eq!(code, 0, "{stdout}{stderr}");
     let run = sandbox.dir.path().join("runs/latest");
     assert_eq!(run.metadata().unwrap().permissions().mode() & 0o777, 0o700);
-    let log = std::fs::read_to_string(run.join("n1/server.log")).unwrap();
+    let log = std::fs::read_to_string(run.join("nodes/n1/redis-rdb.log")).unwrap();
     assert!(log.contains("keys loaded: 1"), "{log}");
 }
 

@@ -15,6 +15,8 @@ pub struct Replication {
     /// The log that a leader keeps after a compaction, as its description declares it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub retained_writes: Option<f64>,
+    /// Whether the first index in a status is the server's own, and not an estimate.
+    pub shows_retention: bool,
     /// The log between two compactions, if it does not depend on the write rate.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub interval_writes: Option<f64>,

@@ -93,6 +93,15 @@ impl Serialize for FaultSummary {
 }
 
 impl FaultLifecycle {
+    /// Returns when its targets began to return for good. `lag` isolates its follower again if that has needed no snapshot.
+    pub(super) fn returned(&self) -> Option<u64> {
+        if self.healed_proof.contains_key("attempts") {
+            self.healed
+        } else {
+            self.heal
+        }
+    }
+
     /// Returns whether the fault counts toward the RTO, because it hit the leader or a majority.
     pub(crate) fn counts_toward_rto(&self) -> bool {
         self.hit_leader || self.hit_majority

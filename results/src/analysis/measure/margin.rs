@@ -74,7 +74,8 @@ impl Margin {
     /// Returns `None` if the follower needed no snapshot, or there were no writes.
     pub fn new(replication: Replication, race: &Race, is_loop: bool) -> Option<Self> {
         let observed = race.retained_entries.map(|entries| entries as f64);
-        let observed = observed.filter(|_| replication.index_counts_writes);
+        let observed =
+            observed.filter(|_| replication.index_counts_writes && replication.shows_retention);
         // If an install is shorter than half a cycle, the first or the second one falls between two compactions.
         let half_cycle = replication.interval_writes.unwrap_or_default() / 2.0;
         let margin = Self {
@@ -247,7 +248,7 @@ mod tests {
         assert_eq!(limited(1e9, None), Measurement::Predicted(1_025.0));
         // At 410 writes a second, the install takes 6.1 s.
         assert_eq!(limited(2_500.0, None), Measurement::Predicted(410.0));
-        assert_eq!(limited(2_500.0, Some(30.0)), Measurement::Predicted(928.0));
+        assert_eq!(limited(2_500.0, Some(30.0)), Measurement::Predicted(929.0));
         let saturated = margin(true, |store| store.link_writes_per_s = Some(90.0));
         assert_eq!(saturated.needed_writes(), None);
     }

@@ -26,7 +26,7 @@ pub(super) const NO_PROGRESS_REPORTED: &str = "no server says how far it has com
 ///
 /// A node has rejoined when it stays [`InStep`]. If it reports no index, it has rejoined when its own copy has a marker that was written at the heal.
 pub(super) fn rejoin(evidence: &Evidence<'_>, fault: &FaultLifecycle) -> Result<u64, String> {
-    let (recorded, heal) = (evidence.recorded, fault.heal.ok_or("not healed")?);
+    let (recorded, heal) = (evidence.recorded, fault.returned().ok_or("not healed")?);
     let has_indexes = recorded
         .samples
         .iter()

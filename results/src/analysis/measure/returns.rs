@@ -135,14 +135,9 @@ fn catch_up(
 
 /// Returns what the servers show between a node's return and its last install, or `None` if it has not returned.
 fn race(recorded: &Recorded, fault: &FaultLifecycle, node: &str, own: &Window<'_>) -> Option<Race> {
-    let heal = fault.heal?;
+    let from = fault.returned()?;
     let installed_at = own.installs().map(|sample| sample.time);
-    let installed_at = Vec::from_iter(installed_at.filter(|time| *time > heal));
-    // A fault may isolate its follower again before it counts as healed.
-    let healed = fault
-        .healed
-        .filter(|healed| installed_at.first() > Some(healed));
-    let from = healed.unwrap_or(heal);
+    let installed_at = Vec::from_iter(installed_at.filter(|time| *time > from));
     let responded_at = own.after.iter().find(|sample| sample.time >= from)?.time;
     // A returning follower may depose the leader, and gets no snapshot until another one is elected.
     let leaders = recorded

@@ -251,6 +251,7 @@ impl<'a> Monitor<'a> {
             } else if is_new_process {
                 server.progress = Progress::new(self.ctx.clock.now());
             }
+            server.progress.must_be_in_step = self.settings.awaits_catch_ups;
             server.process = process;
         }
         let progress = Vec::from_iter(self.servers.iter().map(|server| &server.progress));

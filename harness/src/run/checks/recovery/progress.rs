@@ -17,6 +17,9 @@ const MAX_LOOP_TIMEOUT: u64 = 30 * SECOND;
 /// Number of advances after a snapshot that show that log replication has resumed. A single advance could be the
 /// snapshot itself, since counters are reported late.
 const ADVANCES_AFTER_SNAPSHOT: u32 = 2;
+/// A server is in step if it has reached the head of one to two such periods ago. Advances of a server
+/// that is not in step must follow each other within two periods, or the later one may be the next snapshot.
+const STEP_PERIOD: u64 = SECOND;
 
 /// The measurements of a server at one point in time.
 #[derive(Clone, Debug, Default)]
@@ -78,6 +81,12 @@ pub struct Progress {
     first_snapshot_at: u64,
     advances_since_snapshot: u32,
     snapshot_counter: Option<u64>,
+    /// Whether it must also be in step to have recovered.
+    pub must_be_in_step: bool,
+    /// The head at the start of the present [`STEP_PERIOD`], that time, and the head at the start of the previous one.
+    recent_head: Vec<u64>,
+    recent_head_at: u64,
+    earlier_head: Vec<u64>,
 }
 
 impl Progress {
@@ -100,6 +109,14 @@ impl Progress {
         self.is_cluster_down = cluster.is_down;
         if !cluster.commits {
             self.idle_at = now;
+        }
+        if now >= self.recent_head_at + STEP_PERIOD {
+            self.earlier_head = std::mem::replace(&mut self.recent_head, cluster.head.clone());
+            self.recent_head_at = now;
+        }
+        // The head may have gone back.
+        for (earlier, head) in self.earlier_head.iter_mut().zip(&cluster.head) {
+            *earlier = (*earlier).min(*head);
         }
         self.update_position(now, &measurement);
         if measurement.is_working {
@@ -126,7 +143,7 @@ impl Progress {
         for (goal, head) in self.goal.iter_mut().zip(&cluster.head) {
             *goal = (*goal).min(*head);
         }
-        let follows_log = self.snapshots == 0 || !cluster.commits;
+        let follows_log = self.snapshots == 0 && !self.lacks_step() || !cluster.commits;
         self.is_recovered = self.latest.responds
             && self.latest.not_ready.is_none()
             && !self.is_behind()
@@ -147,6 +164,7 @@ impl Progress {
 
     fn update_position(&mut self, now: u64, measurement: &Measurement) {
         let mut has_advanced = false;
+        let previous_advance = self.advanced_at.iter().copied().max().unwrap_or(now);
         if !measurement.position.is_empty() {
             self.advanced_at
                 .resize(measurement.position.len(), self.since);
@@ -168,11 +186,24 @@ impl Progress {
             self.snapshots += installed;
             self.advances_since_snapshot = 0;
         } else if has_advanced {
+            if !self.is_in_step() && now > previous_advance + 2 * STEP_PERIOD {
+                self.advances_since_snapshot = 0;
+            }
             self.advances_since_snapshot += 1;
             if self.advances_since_snapshot >= ADVANCES_AFTER_SNAPSHOT {
                 self.snapshots = 0;
             }
         }
+    }
+
+    fn is_in_step(&self) -> bool {
+        let mut logs = self.position.iter().zip(&self.earlier_head);
+        logs.all(|(position, head)| position >= head)
+    }
+
+    /// Returns whether it may have passed its goal with a snapshot that it has not counted yet.
+    fn lacks_step(&self) -> bool {
+        self.must_be_in_step && self.snapshot_counter.is_some() && !self.is_in_step()
     }
 
     /// Returns whether it is known to be short of its goal.
@@ -183,7 +214,9 @@ impl Progress {
 
     /// Returns whether it responds, and still has to show that it can follow the log.
     pub fn is_catching_up(&self) -> bool {
-        !self.is_recovered && self.latest.responds && (self.is_behind() || self.snapshots > 0)
+        !self.is_recovered
+            && self.latest.responds
+            && (self.is_behind() || self.snapshots > 0 || self.lacks_step())
     }
 
     /// Returns the time of its last sign of progress. Of several logs, the one that has been stuck longest counts.
@@ -255,6 +288,7 @@ mod tests {
         measure: impl Fn(u64) -> Measurement,
     ) -> Option<Result<u64, (u64, Symptom)>> {
         let mut progress = Progress::new(0);
+        progress.must_be_in_step = true;
         (0..120).find_map(|second| {
             let head = vec![1_000 + 10 * second];
             let (now, cluster) = (
@@ -305,6 +339,29 @@ mod tests {
             _ => with_snapshots(1_000 + 10 * second, 1),
         };
         assert_eq!(outcome(true, once), Some(Ok(7)));
+    }
+
+    #[test]
+    fn a_few_entries_between_two_snapshots_do_not_end_a_loop() {
+        // Each snapshot is as old as its install takes, and is counted a second after it has been applied.
+        let looping = |second: u64| Measurement {
+            snapshots_installed: Some(second.saturating_sub(1) / 6),
+            ..at(940 + 60 * (second / 6) + u64::from(second % 6 >= 2))
+        };
+        assert!(matches!(
+            outcome(true, looping),
+            Some(Err((_, Symptom::SnapshotLoop)))
+        ));
+    }
+
+    #[test]
+    fn after_a_snapshot_a_server_has_recovered_only_when_it_is_near_the_head() {
+        let replaying = |second: u64| Measurement {
+            snapshots_installed: Some(second.min(1)),
+            ..at(900 + 15 * second)
+        };
+        // It passes its goal after 7 s.
+        assert_eq!(outcome(true, replaying), Some(Ok(18)));
     }
 
     #[test]
