@@ -45,6 +45,15 @@ impl Report<'_> {
     pub(super) fn margin(&self, row: &Row) -> Option<String> {
         let sentence = row.rejoin?.sentence();
         let (first, rest) = sentence.split_at(1);
-        Some(format!("With {}, {}{rest}", row.name, first.to_lowercase()))
+        let current = if self.variant(row).is_current {
+            "the current "
+        } else {
+            ""
+        };
+        let name = row.name.strip_prefix(current).unwrap_or(&row.name);
+        Some(format!(
+            "With {current}{name}, {}{rest}",
+            first.to_lowercase()
+        ))
     }
 }

@@ -187,6 +187,10 @@ impl Report<'_> {
         } else {
             &current.name
         };
+        // The next sentence gives the margin.
+        if self.experiment.has_loop(current.variant) {
+            return String::new();
+        }
         if current.status != TargetStatus::Met {
             return format!(
                 ", while with the current {label}, {}",

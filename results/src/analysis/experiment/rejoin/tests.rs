@@ -56,7 +56,7 @@ fn a_loop_rules_out_its_setting_although_nobody_has_set_a_target() {
         (Outcome::Change, &[3, 4][..])
     );
     assert_eq!(report.summary.conclusion.status(), Status::Valid);
-    let margin = "With every=10000, an install takes 5.00 s, and the log holds 2.50 s of your writes, so a follower never rejoins. \
+    let margin = "With the current every=10000, an install takes 5.00 s, and the log holds 2.50 s of your writes, so a follower never rejoins. \
         Keep at least 10,000 entries.";
     assert!(report.sentence().ends_with(margin), "{}", report.sentence());
     assert!(report.figure().unwrap().contains("~ 1,500/s"));
