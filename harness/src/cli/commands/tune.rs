@@ -342,6 +342,8 @@ fn base(args: &TuneArgs) -> Result<TestSpec> {
     // Each run schedules its own faults.
     spec.nemesis.clear();
     spec.schedule.clear();
+    // The minimum of a file is meant for its own `time`, and these runs are far shorter.
+    spec.min_ops = spec.min_ops.min(default_spec().min_ops);
     args.sizing.apply(&mut spec, &args.after)?;
     // A file keeps the settings that it was written for, and a tuning of backups times nothing that they change.
     let is_own = args.from.is_none() && !args.after.contains(&Fault::LoseEverything);
