@@ -51,6 +51,11 @@ pub(super) async fn load(
     let (Some(file), Some(environment)) = (&prepared.spec.data, &prepared.environment) else {
         return Ok(());
     };
+    if prepared.plan.late_node().is_some() {
+        return Err(Failure::usage(
+            "data: a restore starts all servers, so none can join later. Remove `data`, or the fault `join`",
+        ));
+    }
     let system = prepared.system.as_ref();
     progress.phase("load", &file.display().to_string());
     for node in environment.nodes() {

@@ -2,7 +2,7 @@
 
 use super::advice::MAX_FLAT_RATIO;
 use super::ageing::Ageing;
-use super::estimate::Estimate;
+use super::estimate::{Estimate, MIN_SAMPLES};
 use super::summary::Row;
 use crate::analysis::statistics::median;
 use crate::records::experiment::{Cell, Experiment, Fault, Method, Metric};
@@ -48,6 +48,8 @@ pub enum Doubt {
     Ageing,
     /// The store got far fewer writes during the catch-ups than the user has.
     Shortfall,
+    /// Failovers with other intervals took longer, and those intervals were not shown to be the cause.
+    OtherIntervals,
 }
 
 impl TargetResult {
@@ -143,6 +145,11 @@ impl Experiment {
             result.doubt = Some(Doubt::Ageing);
         } else if !fault.takes_service() && self.lacks_load(variant, fault) {
             result.doubt = Some(Doubt::Shortfall);
+        } else if pooled.is_none()
+            && all < RECOVERIES_PER_MISS
+            && self.has_stray_slow_failovers(variant, fault, limit)
+        {
+            result.doubt = Some(Doubt::OtherIntervals);
         }
         if result.doubt.is_some() {
             result.status = TargetStatus::Undecided;
@@ -183,6 +190,27 @@ impl Experiment {
             .filter_map(|times| Estimate::recovery(times.clone()).median.value());
         let (min, max) = medians.minmax().into_option()?;
         (max <= MAX_FLAT_RATIO * min).then(|| Estimate::recovery(groups.concat()))
+    }
+
+    /// Returns whether too many failovers with all intervals exceed a limit. A rare slow one moves the median of a few samples, so
+    /// an interval counts as the cause only if enough of its failovers were measured, and all were slow.
+    fn has_stray_slow_failovers(&self, variant: usize, fault: Fault, limit: f64) -> bool {
+        if !Fault::FAILOVERS.contains(&fault) {
+            return false;
+        }
+        let (mut slow, mut all) = (0, 0);
+        for other in self.other_intervals(variant) {
+            let times = self.readings(self.cells_with(other, fault), Metric::Rto);
+            let own_slow = times
+                .iter()
+                .filter(|time| time.value() > Some(limit))
+                .count();
+            if own_slow < times.len() || own_slow < MIN_SAMPLES as usize {
+                slow += own_slow;
+                all += times.len();
+            }
+        }
+        slow * RECOVERIES_PER_MISS > all
     }
 
     /// Returns the seconds that age may add to a variant's restarts beyond those that were measured. A long interval has time for few

@@ -514,3 +514,16 @@ fn an_effect_compares_each_interval_with_the_first_within_the_rounds() {
         "{effect:?}"
     );
 }
+
+#[test]
+fn a_slow_failover_counts_against_all_intervals_unless_its_own_is_shown_to_be_the_cause() {
+    for (slow_samples, expected) in [(1, Undecided), (3, Met)] {
+        let mut experiment = tuning(Some(5.0));
+        experiment.judged.push(Fault::Partition);
+        experiment.plant(2, Fault::Partition, &[(Metric::Rto, 1.0)]);
+        experiment.plant(3, Fault::Partition, &[(Metric::Rto, 9.0)]);
+        let kept = experiment.trials.len() - 3 + slow_samples;
+        experiment.trials.truncate(kept);
+        assert_eq!(Summary::new(&experiment).row(2).unwrap().status, expected);
+    }
+}

@@ -303,6 +303,9 @@ impl Report<'_> {
                         "{subject} can take {value}, and restarts get slower with each checkpoint"
                     );
                 }
+                Some(Doubt::OtherIntervals) => {
+                    return format!("{subject} was sometimes too slow with other intervals");
+                }
                 Some(Doubt::Shortfall) => {
                     return format!("{subject} was measured at less than half of your write rate");
                 }

@@ -104,6 +104,8 @@ impl SizingArgs {
                 )));
             }
             spec.prefill = Size(bytes);
+            // A resume may start in another directory.
+            spec.data = spec.data.take().and(Some(resolved));
             let load = spec.background.get_or_insert_with(Background::default);
             if load.keys == 0 {
                 load.keys = (bytes / MAX_GROWTH_DIVISOR / load.value.0.max(1)).max(1);

@@ -378,7 +378,7 @@ impl Planner<'_> {
                     ..Cell::new(cells.len() as u32 + 1, variant, fault, method)
                 });
             };
-        // The priorities after the required cells: the current setting's checks, and then one for each variant in each of these groups.
+        // The priorities after the required cells: the current setting's checks and its lag, and then one for each variant in each of these groups.
         let (answers, checks, others) = (2, 2 + order.len(), 2 + 2 * order.len());
         for (position, variant) in order.iter().copied().chain(reserve).enumerate() {
             let answer = if required.contains(&variant) || Some(variant) == reserve {
@@ -397,6 +397,10 @@ impl Planner<'_> {
                 match self.method(fault) {
                     Method::Crash => add(variant, fault, Method::Crash, answer, state_bytes),
                     _ if is_needed => add(variant, fault, Method::Run, answer, run_bytes),
+                    // A follower that never rejoins would rule out the current setting.
+                    _ if (variant, fault) == (BASELINE, Fault::Lag) => {
+                        add(variant, fault, Method::Run, 1, run_bytes)
+                    }
                     _ => add(variant, fault, Method::Run, others + position, run_bytes),
                 }
                 if self.method(fault) == Method::Crash && fault != Fault::Control {

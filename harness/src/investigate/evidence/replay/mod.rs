@@ -133,6 +133,9 @@ fn recorded(case: &Case) -> Result<Value, String> {
     if spec.background.is_some() || spec.maintenance == Some(true) {
         return Err("the script supports neither background writes nor maintenance tasks".into());
     }
+    if let Some((name, _)) = spec.conditions().first() {
+        return Err(format!("the script cannot recreate the {name} of this run"));
+    }
     let invoked = case
         .history
         .events
