@@ -375,7 +375,7 @@ mod tests {
             ),
             (failed(&["stalled"]), Verdict::valid(), Validity::Invalid),
         ] {
-            let mut results = crate::measure(&Recorded::default());
+            let mut results = crate::analysis::measure::measure(&Recorded::default());
             results.gates.clear();
             results.checks = [("recovery".into(), recovery), ("register".into(), history)].into();
             let mut run = Observation::default();

@@ -1,11 +1,13 @@
 //! Experiments with planted samples, for tests.
 
 use super::{Observation, ObservedRecovery};
+use crate::analysis::measure::Race;
 use crate::records::experiment::{
-    Cell, Check, Experiment, Fault, Interval, LoadStep, Method, Metric, Side, Targets, Timeline,
-    Trial, Variant,
+    Cell, Check, Design, Experiment, Fault, Interval, LoadStep, Method, Metric, Side, Targets,
+    Timeline, Trial, TunePlan, Variant,
 };
 use crate::records::measurement::Measurement::{self, Measured};
+use crate::records::replication::Replication;
 use checker::Validity;
 use itertools::Itertools;
 
@@ -239,4 +241,43 @@ impl Experiment {
         );
         self.trials.retain(|trial| !cells.contains(&trial.cell));
     }
+}
+
+/// Returns a tuning whose installs take 5 s, at this share of the user's rate. Each variant keeps a log of its interval.
+pub fn with_catch_ups(load_share: f64) -> Experiment {
+    const WRITES_PER_S: f64 = 1_000.0;
+    let mut experiment = tuning(None);
+    experiment.tuning = Some(TunePlan {
+        design: Design {
+            writes_per_s: WRITES_PER_S,
+            ..Design::default()
+        },
+        ..TunePlan::default()
+    });
+    for (variant, interval) in INTERVALS.into_iter().enumerate() {
+        let cell = experiment.plant(variant, Fault::Lag, &[(Metric::CatchUp, 5.0)]);
+        let retained = interval as f64 / 4.0;
+        let replication = Replication {
+            writes_per_s: WRITES_PER_S,
+            is_rate_exact: true,
+            index_counts_writes: true,
+            retained_writes: Some(retained),
+            followers: 2,
+            ..Replication::default()
+        };
+        let race = Race {
+            install_s: Some(5.0),
+            entries_per_s: Some(load_share * WRITES_PER_S),
+            ..Race::default()
+        };
+        let is_loop = 5.0 * load_share * WRITES_PER_S > retained;
+        for trial in experiment
+            .trials
+            .iter_mut()
+            .filter(|trial| trial.cell == cell)
+        {
+            trial.add_race(replication, &race, is_loop);
+        }
+    }
+    experiment
 }

@@ -1,7 +1,7 @@
 use super::Report;
 use super::samples::field;
 use crate::Measurement::{AtLeast, Measured};
-use crate::analysis::experiment::synthetic::{check, checked_tuning, tuning};
+use crate::analysis::experiment::synthetic::{check, checked_tuning, tuning, with_catch_ups};
 use crate::records::experiment::{Experiment, Fault, Metric, Trial};
 use crate::report::document::Tone;
 use checker::Validity;
@@ -189,4 +189,14 @@ fn advice_is_provisional_and_not_green_while_a_fault_has_never_run() {
         text.contains("10,000 (current)  provisional  incomplete"),
         "{text}"
     );
+}
+
+#[test]
+fn a_loop_is_explained_by_its_margin() {
+    let experiment = with_catch_ups(1.0);
+    let report = Report::new(&experiment);
+    let margin = "With the current every=10000, an install takes 5.00 s, and the log holds 2.50 s of your writes, so a follower never rejoins. \
+        Keep at least 10,000 entries.";
+    assert!(report.sentence().ends_with(margin), "{}", report.sentence());
+    assert!(report.figure().unwrap().contains("~ 1,500/s"));
 }
