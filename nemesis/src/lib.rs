@@ -43,6 +43,7 @@ pub use cluster::restore::restore;
 pub use cluster::supervisor::{CrashLoop, Supervisor};
 pub use cluster::view::View;
 pub use faults::clock::Jump;
+pub use faults::kill::Restart;
 pub use faults::lag::stranded_line;
 pub use faults::lose_everything::FROM_BUCKET;
 pub use faults::members::Change;

@@ -22,6 +22,12 @@ SHARE = 0.95
 UNUSUAL_SHARE = 0.3
 # Every so many draws are of a cluster, whose tuning also has failovers and catch-ups, and so more time.
 CLUSTER_EVERY = 4
+# The range of a target, as multiples of the best value that any setting achieves.
+TARGET_FACTORS = (0.6, 8.0)
+
+
+def replay_ms(dials: dict[str, Any], entries: float) -> float:
+    return float(entries * dials["replay.us"] / 1e3 + (entries / 1e3) ** 2 * dials["quadratic.us"] / 1e3)
 
 
 def advice(seed: int, program: Path, directory: Path) -> list[Row]:
@@ -55,7 +61,13 @@ def advice(seed: int, program: Path, directory: Path) -> list[Row]:
     for behaviour in unusual:
         if draws.random() < UNUSUAL_SHARE:
             dials |= behaviour
-    rto_ms, rpo_ms = between(600, 8000), between(200, 4000) if dials["keeps"] == "checkpoint" else 0
+    # The targets are drawn around the best that the store can do, so that most cases have an acceptable setting.
+    best_cycle_ms = max(1e3 * max(MIN_INTERVAL, dials["min.entries"]) / WRITE_RATE, dials["checkpoint.ms"]) + dials["checkpoint.ms"]
+    best_restart_ms = dials["load.ms"] + dials["read-only.ms"] + (dials["merge.every"] - 1) * dials["chain.ms"]
+    best_restart_ms += replay_ms(dials, WRITE_RATE * best_cycle_ms / 1e3)
+    best_rto_ms = max(best_restart_ms, dials.get("failover.ms", 0))
+    rto_ms = between(*(factor * best_rto_ms for factor in TARGET_FACTORS))
+    rpo_ms = between(*(factor * best_cycle_ms for factor in TARGET_FACTORS)) if dials["keeps"] == "checkpoint" else 0
     spec = setup.spec(dials, nodes=nodes, clients=3, rate=50, background={"rate": WRITE_RATE, "clients": 8})
     flags = ["--rto", f"{rto_ms}ms", "--rpo", f"{rpo_ms}ms", "--state", "1MiB", "--for", "3m" if nodes == 1 else "10m"]
     report = setup.run(["tune", "spec.yaml", *flags], spec, nodes=nodes)
@@ -69,7 +81,7 @@ def advice(seed: int, program: Path, directory: Path) -> list[Row]:
         by_timer = WRITE_RATE * dials["timer.ms"] / 1e3 or math.inf
         cycle = max(min(max(interval, dials["min.entries"]), by_timer), during_checkpoint)
         logs = [percent / 100 * cycle + during_checkpoint for percent in range(101)]
-        replays_ms = [log * dials["replay.us"] / 1e3 + (log / 1e3) ** 2 * dials["quadratic.us"] / 1e3 for log in logs]
+        replays_ms = [replay_ms(dials, log) for log in logs]
         chains_ms = [chain * dials["chain.ms"] for chain in range(dials["merge.every"])]
         recoveries_ms = sorted(map(sum, itertools.product(starts_ms, replays_ms, chains_ms)))
         shares = [recoveries_ms[int(SHARE * len(recoveries_ms))] / rto_ms]
@@ -92,6 +104,20 @@ def advice(seed: int, program: Path, directory: Path) -> list[Row]:
     return [Row("tune: advice", "%", claim, percent_of_targets(MIN_INTERVAL, math.inf), 0)]
 
 
+def race(program: Path, directory: Path) -> list[Row]:
+    """Tunes a store whose follower is corrupted by a checkpoint of the leader during an install, as only short intervals cause."""
+    setup = Setup(1, "direct", "local", program, directory)
+    dials = {"every": 300, "retain": 3000, "transfer.ms": 1500, "race": "corrupts", "indexes": "yes", "followers": "forward"}
+    spec = setup.spec(dials, background={"rate": WRITE_RATE, "clients": 8})
+    report = setup.run(["tune", "spec.yaml", "--after", "lag", "--state", "1MiB", "--vary", "every", "--values", "300", "--for", "4m"], spec)
+    is_corrupt = any(line["is_corrupt"] for line in setup.truth("installed"))
+    is_reported = any(item["outcome"] == "failed" and item["subject"] != "target" for item in report["conclusion"]["items"])
+    if not is_corrupt:
+        raise RuntimeError("no checkpoint came during an install")
+    return [Row("tune: a corrupted follower is a violation", "", Reading.exact(int(is_reported)), 1, 0)]
+
+
 def cases(first_seed: int) -> Iterator[Case]:
+    yield Case("race", race)
     for seed in range(first_seed, first_seed + DRAWS):
         yield Case(f"advice/{seed}", partial(advice, seed))

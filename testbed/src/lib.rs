@@ -31,6 +31,7 @@ pub mod files;
 pub mod loopback;
 pub mod netns;
 pub mod owned;
+pub mod page_cache;
 pub mod process;
 pub mod remote;
 pub mod ssh;
@@ -296,6 +297,13 @@ pub trait Node: Send + Sync {
     /// Removes a directory recursively. Idempotent.
     async fn remove_dir(&self, path: &Path) -> Result<()> {
         files::remove_dir(path)
+    }
+    /// Moves the files below a directory out of the page cache, or into it.
+    async fn prepare_page_cache(&self, path: &Path, cache: page_cache::PageCache) -> Result<()> {
+        let path = path.to_owned();
+        let prepared = crate::blocking::spawn(move || cache.prepare(&path)).await;
+        prepared
+            .map_err(|error| Error::Failed(format!("cannot prepare the page cache: {error}")))?
     }
     /// Creates or replaces a file in an existing directory.
     async fn write(&self, path: &Path, bytes: &[u8]) -> Result<()> {

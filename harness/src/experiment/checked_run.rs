@@ -89,7 +89,7 @@ impl Runs<'_> {
                 .cell(trial.cell)
                 .is_some_and(|cell| cell.method == Method::Check)
             {
-                // Such a restart is warm, and has a smaller state, so it is no sample of the crash trials' figure. A loop counts anyway.
+                // Such a restart has a smaller state, so it is no sample of the crash trials' figure. A loop counts anyway.
                 let has_loop = trial.value(Metric::Loops).is_some();
                 trial.samples.retain_mut(|sample| {
                     if sample.metric == Metric::Rto {

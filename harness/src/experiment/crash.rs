@@ -28,7 +28,6 @@ pub(crate) mod first_write;
 pub(crate) mod intervals;
 pub(crate) mod mirror;
 mod observe;
-pub(crate) mod page_cache;
 mod pilot;
 mod power_loss;
 mod rehearsal;
@@ -50,7 +49,6 @@ use crate::run::load::prefill::{VALUE, Writes};
 use crate::run::prepare::ValidatedTest;
 use crate::run::servers;
 use futures::future::try_join_all;
-use page_cache::PageCache;
 use results::Measurement;
 use results::experiment::Design;
 use std::cell::{Cell, RefCell};
@@ -60,6 +58,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use systems::{ServerStatus, System};
 use testbed::disk::Disk;
+use testbed::page_cache::PageCache;
 use testbed::{Environment, Node, NodeId, files};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -239,7 +238,7 @@ impl Restarts {
         let crashed = self.directory.join("crashed");
         mirror::sync(&self.directory.join("nodes"), &crashed).harness_at(&crashed)?;
         // The copy must not take the memory that the restart needs.
-        PageCache::Cold.prepare(&crashed).harness_at(&crashed)
+        Ok(PageCache::Cold.prepare(&crashed)?)
     }
 
     /// Stops the servers, and gives them the files that were saved.
@@ -302,13 +301,7 @@ impl Restarts {
     /// Prepares the page cache of a stopped server, and throttles its disk if the restart is cold.
     async fn prepare_disk(&self, node: &Arc<dyn Node>, cache: PageCache) -> Result<()> {
         let data = systems::data_dir(node.as_ref());
-        if self.is_remote {
-            remote::Machines(std::slice::from_ref(node))
-                .prepare(cache)
-                .await?;
-        } else {
-            cache.prepare(&data).harness_at(&data)?;
-        }
+        node.prepare_page_cache(&data, cache).await?;
         match self.throttle.filter(|_| cache == PageCache::Cold) {
             Some((bytes_per_s, latency)) => {
                 self.mount_disk(node.as_ref(), bytes_per_s, latency).await

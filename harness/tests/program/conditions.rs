@@ -3,7 +3,7 @@
 use crate::faults::can_inject;
 use crate::runs::cluster_permit;
 use crate::sandbox::Sandbox;
-use crate::tools::has;
+use crate::tools::{has, initdb};
 use serde_json::Value;
 use std::os::unix::fs::PermissionsExt;
 
@@ -64,6 +64,9 @@ fn conditions_that_cannot_apply_are_refused_by_name() {
 
 #[test]
 fn a_tuning_knows_the_capacity_of_a_store_and_its_other_triggers() {
+    if !has(&["etcd", "python3"]) || initdb().is_none() {
+        return;
+    }
     let sandbox = Sandbox::new();
     let plan = |flags: &str| {
         let args = "tune --plan --env loopback --rto 9s".split(' ');

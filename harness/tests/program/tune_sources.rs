@@ -3,7 +3,7 @@
 use crate::faults::can_inject;
 use crate::runs::cluster_permit;
 use crate::sandbox::Sandbox;
-use crate::tools::{has, skip};
+use crate::tools::has;
 use crate::tunes::killed_at;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -90,12 +90,8 @@ fn data_that_redis_does_not_load_are_refused_before_anything_is_measured() {
 #[test]
 #[ignore = "slow: CONTRIBUTING.md"]
 fn slow_postgresql_starts_on_a_directory_as_initdb_creates_it() {
-    let versions = fs::read_dir("/usr/lib/postgresql").into_iter().flatten();
-    let programs = versions
-        .flatten()
-        .map(|entry| entry.path().join("bin/initdb"));
-    let Some(initdb) = programs.filter(|program| program.exists()).max() else {
-        return skip("postgresql is not installed");
+    let Some(initdb) = crate::tools::initdb() else {
+        return;
     };
     if !has(&["python3"]) || !can_inject("kill") {
         return;

@@ -3,6 +3,7 @@
 //! Proof: no process with the server's pid and start time exists. After healing, a new process runs and responds.
 
 use crate::cluster::servers::{STATE_TIMEOUT, Servers, await_response};
+use crate::names::named;
 use crate::planning::definition::{Definition, Frequency, Lifetime, Targets, servers_may_exit};
 use crate::planning::overlap::{Overlap, Resource};
 use crate::{Context, Effect, Error, FaultTarget, Nemesis, Result, Target};
@@ -10,7 +11,8 @@ use async_trait::async_trait;
 use checker::history::faults::FaultColor;
 use futures::future::try_join_all;
 use serde_json::{Map, json};
-use testbed::{Process, ProcessState, Signal};
+use testbed::page_cache::PageCache;
+use testbed::{NodeId, Process, ProcessState, Signal};
 
 pub(super) static DEFINITION: Definition = Definition {
     description: "servers are killed (SIGKILL) and restarted",
@@ -37,13 +39,27 @@ pub(super) static DEFINITION: Definition = Definition {
         Some(_) => crate::planning::definition::servers_survive(FaultColor::Red),
         None => servers_may_exit(FaultColor::Red),
     },
-    create: |_| Box::new(Kill::default()),
+    create: |fault| {
+        Box::new(Kill {
+            restart: fault.variant_as(),
+            ..Kill::default()
+        })
+    },
 };
+
+named! {
+    /// How a killed server restarts, unless it finds its files in the page cache.
+    pub enum Restart {
+        /// It must read its files from the disk, as after a reboot. It loses nothing.
+        Cold = "cold",
+    }
+}
 
 #[derive(Default)]
 pub(crate) struct Kill {
     /// Recorded before any signal is sent, and cleared once the new servers are running.
     pub(crate) killed: Servers,
+    restart: Option<Restart>,
 }
 
 #[async_trait]
@@ -56,6 +72,9 @@ impl Nemesis for Kill {
             .await?;
         for process in self.killed.iter() {
             ctx.forget(&process.node);
+        }
+        if self.restart == Some(Restart::Cold) {
+            try_join_all(target.nodes.iter().map(|node| evict_data(ctx, node))).await?;
         }
         Ok(self.killed.effect(at, "is gone"))
     }
@@ -82,6 +101,12 @@ impl Nemesis for Kill {
         self.killed.clear();
         Ok(Effect { at, proof })
     }
+}
+
+async fn evict_data(ctx: &Context, node: &NodeId) -> Result<()> {
+    let node = ctx.node(node)?;
+    let data = systems::data_dir(node.as_ref());
+    Ok(node.prepare_page_cache(&data, PageCache::Cold).await?)
 }
 
 /// Ensures that the old process is gone and a new one is running. Idempotent.

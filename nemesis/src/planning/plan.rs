@@ -6,6 +6,7 @@ use crate::faults::archive::ArchiveVariant;
 use crate::faults::clock::Jump;
 use crate::faults::corrupt::Bits;
 use crate::faults::hold::Packets;
+use crate::faults::kill::Restart;
 use crate::faults::members::Change;
 use crate::faults::power_loss::Survivors;
 use crate::faults::slow_link::Quality;
@@ -76,6 +77,7 @@ variants! {
     Hold(Packets),
     Corrupt(Bits),
     PowerLoss(Survivors),
+    Kill(Restart),
 }
 
 /// The faults of a run.

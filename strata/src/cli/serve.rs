@@ -163,7 +163,7 @@ pub struct Serve {
     /// `delta` sends what changed since the follower's checkpoint, `full` everything
     #[arg(long = "transfer-mode", value_name = "TRANSFER_MODE", action = Set, value_parser = one_of([("delta", true), ("full", false)]), default_value = "delta")]
     transfer_delta: bool,
-    /// Maximum bytes of log retained while a snapshot is in transit
+    /// Maximum bytes of log retained for a follower that receives a snapshot, until it has caught up
     #[arg(long, value_parser = config::size, default_value = "256MiB")]
     transfer_pin: u64,
     /// Threads that load checkpoints and decode the log at startup; 0 means one per core, up to 4

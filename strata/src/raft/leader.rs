@@ -160,6 +160,9 @@ impl Raft {
                     )));
                 }
                 let advanced = follower.acknowledge(index);
+                if follower.matched >= self.log.commit {
+                    follower.is_rejoining = false;
+                }
                 match follower.flow {
                     Flow::Probe { .. } => follower.replicate(),
                     // The follower has caught up with the retained log, with or without the snapshot.

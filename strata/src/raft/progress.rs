@@ -23,6 +23,8 @@ pub struct Progress {
     pub sent_commit: Index,
     /// A snapshot sent alongside normal replication, because the follower lost its state.
     pub snapshot_flow: Option<Box<SnapshotFlow>>,
+    /// Whether the follower has installed a snapshot, and has not reached the commit index since.
+    pub is_rejoining: bool,
     /// Set if the follower has started on an empty data directory.
     pub admission: Option<Admission>,
     /// The match index that proves that the follower no longer abstains: that of its admission, or else an index of
@@ -58,6 +60,7 @@ impl Progress {
             round: 0,
             sent_commit: 0,
             snapshot_flow: None,
+            is_rejoining: false,
             admission: None,
             promotable_at: next,
         }
@@ -86,6 +89,16 @@ impl Progress {
         match &self.flow {
             Flow::Snapshot(snapshot_flow) => Some(snapshot_flow),
             _ => self.snapshot_flow.as_deref(),
+        }
+    }
+
+    /// Returns the index after which the follower needs the log in order to profit from a snapshot: one that is in transit,
+    /// or one that it has installed. Without those entries, it would need the next snapshot at once.
+    pub(crate) fn needs_log_after(&self) -> Option<Index> {
+        match self.snapshot_flow() {
+            Some(transfer) => transfer.index(),
+            None if self.is_rejoining && self.is_responsive() => Some(self.matched),
+            None => None,
         }
     }
 
@@ -155,6 +168,19 @@ impl Progress {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_responsive_follower_that_is_rejoining_holds_the_log() {
+        let mut follower = Progress::new(1);
+        follower.acknowledge(40);
+        assert_eq!(follower.needs_log_after(), None);
+        follower.is_rejoining = true;
+        assert_eq!(follower.needs_log_after(), Some(40));
+        follower.acknowledge(70);
+        assert_eq!(follower.needs_log_after(), Some(70));
+        follower.active = false;
+        assert_eq!(follower.needs_log_after(), None);
+    }
 
     #[test]
     fn a_window_full_of_lost_messages_reopens_at_either_limit() {

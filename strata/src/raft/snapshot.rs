@@ -3,7 +3,7 @@
 //! A leader that has compacted the entries that a follower needs offers a snapshot of its current state. The follower
 //! responds with the checkpoint that can serve as a base, and with what it received in earlier, interrupted transfers.
 //! The leader sends the pages that differ in key order, pipelined within a window and a rate limit. It retains the log
-//! after the snapshot during the transfer.
+//! after the snapshot until the follower has caught up with the entries that were written during the transfer.
 //!
 //! Transfers are resumable. A broken connection, a slow follower and a new leader with a later state all lead to
 //! another offer, and the response to it says where to resume. A follower that no longer needs the snapshot responds
@@ -114,6 +114,11 @@ impl SnapshotFlow {
             self.inflight.len(),
             self.idle_heartbeats
         )
+    }
+
+    /// Returns the index of the snapshot, once the state was captured.
+    pub(super) fn index(&self) -> Option<Index> {
+        self.meta.as_ref().map(|meta| meta.index)
     }
 
     fn inflight_bytes(&self) -> usize {
@@ -236,10 +241,14 @@ impl Raft {
     /// The transfers whose captures are still needed, and the index of each.
     pub fn transfers(&self) -> Vec<(u64, Index)> {
         let flows = self.progress.values().filter_map(Progress::snapshot_flow);
-        let offered = flows.filter_map(|snapshot_flow| {
-            Some((snapshot_flow.number, snapshot_flow.meta.as_ref()?.index))
-        });
+        let offered = flows.filter_map(|flow| Some((flow.number, flow.index()?)));
         offered.collect()
+    }
+
+    /// Returns the lowest index after which a follower needs the log to complete its snapshot.
+    pub(crate) fn needed_after_snapshots(&self) -> Option<Index> {
+        let needed = self.progress.values().filter_map(Progress::needs_log_after);
+        needed.min()
     }
 
     pub fn transfer_stats(&self) -> TransferStats {
@@ -369,6 +378,7 @@ impl Raft {
             }
             // The follower's committed entries match this log.
             follower.acknowledge(commit);
+            follower.is_rejoining = true;
             follower.probe();
             self.advance_commit()?;
             self.send_entries(from);

@@ -273,12 +273,10 @@ impl Replica {
             }
         };
         let policy = policy.min(self.archive_compaction_limit(index));
-        let transfers = self.raft.transfers();
-        match transfers.iter().map(|(_, index)| *index).min() {
-            // A snapshot in transit is useful only together with the log after it.
-            Some(in_progress) if in_progress < policy => {
+        match self.raft.needed_after_snapshots() {
+            Some(needed) if needed < policy => {
                 let pinned_limit = self.raft.lowest_within(policy, self.config.pinned_bytes);
-                in_progress.max(pinned_limit).min(policy)
+                needed.max(pinned_limit).min(policy)
             }
             _ => policy,
         }

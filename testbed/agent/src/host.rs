@@ -120,6 +120,9 @@ impl Host {
             AgentCommand::CreateDir { path } => {
                 run_blocking_command(move || files::create_dir(&path)).await
             }
+            AgentCommand::PreparePageCache { path, cache } => {
+                run_blocking_command(move || cache.prepare(&path)).await
+            }
             AgentCommand::RemoveDir { path } => {
                 run_blocking_command(move || files::remove_dir(&path)).await
             }

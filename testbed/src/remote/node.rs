@@ -5,6 +5,7 @@ use super::disk::RemoteDisk;
 use super::protocol::{AgentCommand, AgentResponse, MAX_READ_BYTES, Start};
 use super::{ClockOffset, Member, RESPONSE_TIMEOUT, RemoteNetwork};
 use crate::disk::Disk;
+use crate::page_cache::PageCache;
 use crate::process::device_writes::WriteCounters;
 use crate::process::{self, lock};
 use crate::tree::Tree;
@@ -19,6 +20,8 @@ use std::time::{Duration, Instant};
 
 /// Timeout for removing a large directory, or for reading a chunk of a file over a slow connection.
 const FILE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Timeout for syncing or reading all files of a large state.
+const PAGE_CACHE_TIMEOUT: Duration = Duration::from_hours(1);
 /// Timeout of frequent queries such as a server's memory usage, for which no sample is better than a late one.
 const QUICK_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -235,6 +238,15 @@ impl Node for RemoteNode {
         let path = path.to_owned();
         self.done(AgentCommand::RemoveDir { path }, FILE_TIMEOUT)
             .await
+    }
+
+    async fn prepare_page_cache(&self, path: &Path, cache: PageCache) -> Result<()> {
+        let path = path.to_owned();
+        self.done(
+            AgentCommand::PreparePageCache { path, cache },
+            PAGE_CACHE_TIMEOUT,
+        )
+        .await
     }
 
     async fn read(&self, path: &Path, offset: Option<u64>, max_bytes: u64) -> Result<Vec<u8>> {

@@ -1,6 +1,7 @@
 //! The protocol between controller and agent: one JSON document per line. Requests have ids, and replies may arrive in
 //! any order.
 
+use crate::page_cache::PageCache;
 use crate::process::{device_writes::WriteCounters, usage::Activity};
 use crate::{Error, LinkCounters, LinkQuality, NodeId, Process, ProcessState, Signal};
 use serde::{Deserialize, Serialize};
@@ -10,7 +11,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 /// The protocol version. Both sides must have the same one.
-pub const VERSION: u32 = 7;
+pub const VERSION: u32 = 8;
 
 /// Interval between the controller's heartbeats, which the agent acknowledges. A side that is silent for
 /// [`MAX_SILENCE`] is considered dead, even if the connection stays open.
@@ -103,6 +104,10 @@ pub enum AgentCommand {
     /// Creates a directory and its parents.
     CreateDir {
         path: PathBuf,
+    },
+    PreparePageCache {
+        path: PathBuf,
+        cache: PageCache,
     },
     /// Removes a directory recursively.
     RemoveDir {

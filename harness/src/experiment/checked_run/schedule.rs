@@ -1,7 +1,7 @@
 //! Schedules the faults of a run: one kind of fault, at times that hit checkpoints of all ages.
 
 use crate::spec::Span;
-use nemesis::{FaultKind, ScheduledFault, Shape, Target, Variant};
+use nemesis::{FaultKind, Restart, ScheduledFault, Shape, Target, Variant};
 use rand::RngExt;
 use results::experiment::{CellSetup, Fault, Interval};
 use std::time::Duration;
@@ -156,7 +156,7 @@ pub fn injection(fault: Fault) -> Option<(FaultKind, Target, Option<Variant>)> {
         Fault::KillLeader => (FaultKind::Kill, Target::Leader, None),
         Fault::PauseLeader => (FaultKind::Pause, Target::Leader, None),
         Fault::KillFollower => (FaultKind::Kill, Target::Follower, None),
-        Fault::KillAll => (FaultKind::Kill, Target::All, None),
+        Fault::KillAll => (FaultKind::Kill, Target::All, Some(Restart::Cold.into())),
         Fault::PowerLoss => (FaultKind::PowerLoss, Target::All, None),
         Fault::Lag => (FaultKind::Lag, Target::Follower, None),
         Fault::Partition => (FaultKind::Partition, Target::Leader, Some(isolate_leader)),

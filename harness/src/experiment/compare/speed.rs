@@ -4,7 +4,6 @@
 //! flight. Each sends at a fixed rate, so a stall counts against every write that it delays.
 
 use crate::exit::{Failure, Result};
-use crate::experiment::crash::page_cache::PageCache;
 use crate::experiment::crash::{Restarts, largest, overwrites, state_timeout};
 use crate::progress::Progress;
 use crate::run::environment::machine;
@@ -18,6 +17,7 @@ use results::statistics::quantile;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use testbed::page_cache::PageCache;
 use testbed::process::{stat, usage};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};

@@ -4,13 +4,13 @@ use super::{Restarts, SAMPLE_INTERVAL, overwrites, rename, state_timeout};
 use crate::exit::{At as _, Result};
 use crate::experiment::crash::cache::{Cache, Key};
 use crate::experiment::crash::mirror;
-use crate::experiment::crash::page_cache::PageCache;
 use crate::progress::Progress;
 use crate::run::READY_TIMEOUT;
 use crate::run::load::maintenance::Maintenance;
 use crate::run::load::prefill::{self, VALUE, Writes};
 use crate::run::prepare::ValidatedTest;
 use crate::spec::Size;
+use testbed::page_cache::PageCache;
 
 use results::amounts::size;
 use std::path::{Path, PathBuf};
@@ -113,7 +113,7 @@ impl Restarts {
                 &base.join(node.id().to_string()),
             )?;
         }
-        PageCache::Cold.prepare(base).harness_at(base)?;
+        PageCache::Cold.prepare(base)?;
         key.seal(base).harness_at(base)
     }
 

@@ -4,7 +4,6 @@
 
 use super::{KILL_TIMEOUT, POLL_INTERVAL, Restarts, nominal_time, overwrites, status};
 use crate::exit::{Failure, Result};
-use crate::experiment::crash::page_cache::PageCache;
 use crate::progress::Progress;
 use crate::run::load::maintenance::Maintenance;
 use crate::run::load::prefill::Writes;
@@ -19,6 +18,7 @@ use results::{Measurement, Replication};
 use std::time::Duration;
 use systems::System;
 use testbed::NodeId;
+use testbed::page_cache::PageCache;
 use tokio::time::{Instant, sleep, timeout};
 use workloads::seed::derive;
 

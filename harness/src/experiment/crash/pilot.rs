@@ -4,7 +4,6 @@ use super::{IDLE, Restarts, WRITES_TO_START, state_timeout};
 use crate::exit::{At as _, Failure, Result};
 use crate::experiment::crash::capacity::{Capacity, Speed};
 use crate::experiment::crash::mirror;
-use crate::experiment::crash::page_cache::{self, PageCache};
 use crate::run::READY_TIMEOUT;
 use crate::run::environment::machine;
 use crate::run::load::prefill::{VALUE, Writes};
@@ -12,6 +11,7 @@ use crate::run::prepare::ValidatedTest;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use testbed::files;
+use testbed::page_cache::{self, PageCache};
 use tokio::time::{Instant, sleep, timeout};
 
 /// Duration of the pilot load, and its number of keys.
@@ -162,11 +162,11 @@ impl Restarts {
     }
 
     async fn evict(&self) -> Result<()> {
-        let nodes = self.directory.join("nodes");
-        match self.machines() {
-            Some(machines) => machines.prepare(PageCache::Cold).await,
-            None => PageCache::Cold.prepare(&nodes).harness_at(&nodes),
+        for node in self.environment().nodes() {
+            let data = systems::data_dir(node.as_ref());
+            node.prepare_page_cache(&data, PageCache::Cold).await?;
         }
+        Ok(())
     }
 
     /// Returns the bytes per second at which a machine copies its servers' files, as before each restart.

@@ -3,7 +3,6 @@
 //! The copies are in `.tuning/` in each node's directory, so the agent removes them with it, whatever ends the tuning.
 
 use crate::exit::{Failure, Result};
-use crate::experiment::crash::page_cache::PageCache;
 use futures::future::try_join_all;
 use std::sync::Arc;
 use std::time::Duration;
@@ -52,17 +51,6 @@ impl Machines<'_> {
     pub async fn try_copy(&self) -> Result<()> {
         self.run("cp -a data .tuning/copy; sync -f .; rm -rf .tuning/copy")
             .await
-    }
-
-    /// Evicts or reads the data files, and leaves the rest of the machine's page cache alone.
-    pub async fn prepare(&self, cache: PageCache) -> Result<()> {
-        self.run(match cache {
-            PageCache::Cold => {
-                r#"sync -f .; find data -type f -exec sh -ec 'for f; do dd if="$f" iflag=nocache count=0 status=none; done' sh {} +"#
-            }
-            PageCache::Warm => "find data -type f -exec cat {} + > /dev/null",
-        })
-        .await
     }
 
     pub async fn min_free_disk_bytes(&self) -> Result<u64> {

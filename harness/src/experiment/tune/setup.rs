@@ -262,7 +262,7 @@ fn describe(
     );
     experiment.conditions.push(("load".into(), load));
     let restarts = match plan {
-        _ if !plan.has_crashes => "warm, in whole runs",
+        _ if !plan.has_crashes => "cold, of all servers, in whole runs",
         _ if plan.is_in_memory => "from a file system in memory, which cannot be cold",
         _ if plan.is_remote => "cold, of all servers on their own machines",
         _ if plan.is_isolated => {

@@ -8,7 +8,6 @@ use super::Trials;
 use super::loss::Search;
 use crate::exit::{Failure, Result};
 use crate::experiment::crash::intervals::{first_trigger, is_time};
-use crate::experiment::crash::page_cache::PageCache;
 use crate::experiment::crash::{
     Absence, Crash, Crashed, Fill, FilledLog, Loss, Moment, Tail, Writer, state_timeout,
 };
@@ -22,6 +21,7 @@ use results::experiment::{Experiment, Fault, MIN_SAMPLES, Method, Metric, Trial,
 use results::{Measurement, MissingReason};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
+use testbed::page_cache::PageCache;
 
 /// Time is short if the trials that are due need more than this share of what is left.
 const USABLE_TIME_SHARE: f64 = 0.9;

@@ -1,13 +1,15 @@
 //! Moves the files of a cluster out of the page cache, or into it, before a restart.
 
+use crate::{disk_access, files};
 use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
 use nix::sys::statfs::{TMPFS_MAGIC, statfs};
+use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
-use std::io::{self, Result};
+use std::io;
 use std::path::Path;
 
 /// Where a restart finds its files.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PageCache {
     /// On disk, as after a reboot.
     Cold,
@@ -17,12 +19,16 @@ pub enum PageCache {
 
 impl PageCache {
     /// Applies to every file below `directory`. Needs no privileges.
-    pub fn prepare(self, directory: &Path) -> Result<()> {
+    pub fn prepare(self, directory: &Path) -> crate::Result<()> {
+        disk_access::run(|| self.prepare_directory(directory)).map_err(files::at(directory))
+    }
+
+    fn prepare_directory(self, directory: &Path) -> io::Result<()> {
         for entry in fs::read_dir(directory)? {
             let entry = entry?;
             let kind = entry.file_type()?;
             if kind.is_dir() {
-                self.prepare(&entry.path())?;
+                self.prepare_directory(&entry.path())?;
             } else if kind.is_file() {
                 self.prepare_file(File::open(entry.path())?)?;
             }
@@ -30,7 +36,7 @@ impl PageCache {
         Ok(())
     }
 
-    fn prepare_file(self, file: File) -> Result<()> {
+    fn prepare_file(self, file: File) -> io::Result<()> {
         match self {
             Self::Cold => {
                 // The kernel does not drop dirty pages.
