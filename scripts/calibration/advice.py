@@ -10,7 +10,7 @@ from statistics import median
 from typing import Any
 
 from calibration.command import Case
-from calibration.planted import WRITE_RATE, Setup
+from calibration.planted import TOLERANCE, WRITE_RATE, Setup
 from calibration.table import AT_LEAST, AT_MOST, MISSING, UNSURE, Reading, Row
 
 DRAWS = 40
@@ -101,7 +101,8 @@ def advice(seed: int, program: Path, directory: Path) -> list[Row]:
         truth = percent_of_targets(int(chosen["every"]), int(chosen.get("retain", 0)))
         return [Row("tune: advice", "%", Reading(AT_MOST, 100), truth, 0)]
     claim = Reading(AT_LEAST, 100) if found["outcome"] == "no-setting" else Reading(MISSING, None, UNSURE)
-    return [Row("tune: advice", "%", claim, percent_of_targets(MIN_INTERVAL, math.inf), 0)]
+    # A recovery takes a little longer than its dials, so a target that they barely meet may be missed.
+    return [Row("tune: advice", "%", claim, percent_of_targets(MIN_INTERVAL, math.inf), TOLERANCE)]
 
 
 def race(program: Path, directory: Path) -> list[Row]:
@@ -111,7 +112,7 @@ def race(program: Path, directory: Path) -> list[Row]:
     spec = setup.spec(dials, background={"rate": WRITE_RATE, "clients": 8})
     report = setup.run(["tune", "spec.yaml", "--after", "lag", "--state", "1MiB", "--vary", "every", "--values", "300", "--for", "4m"], spec)
     is_corrupt = any(line["is_corrupt"] for line in setup.truth("installed"))
-    is_reported = any(item["outcome"] == "failed" and item["subject"] != "target" for item in report["conclusion"]["items"])
+    is_reported = any(item["outcome"] == "violated" for item in report["conclusion"]["items"])
     if not is_corrupt:
         raise RuntimeError("no checkpoint came during an install")
     return [Row("tune: a corrupted follower is a violation", "", Reading.exact(int(is_reported)), 1, 0)]

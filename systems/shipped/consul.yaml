@@ -110,9 +110,17 @@ operations:
     - put: /v1/kv/{key}?cas={previous.json.0.ModifyIndex}
       body: "{to}"
       ok: {status: 200, json: true}
+  # A list is one value, to which an append adds a word if nobody has changed it meanwhile. The index 0 means that it must not exist.
+  append:
+    - {get: "/v1/kv/{key}?consistent", ok: {status: [200, 404]}}
+    - put: /v1/kv/{key}?cas={previous.json.0.ModifyIndex|or-zero}
+      body: "{previous.json.0.Value|unbase64} {value}"
+      ok: {status: 200, json: true}
+  list: {get: "/v1/kv/{key}?consistent&raw", ok: {status: [200, 404]}, value: text|absent=404|words}
 
 local-reads:
   read: {get: "/v1/kv/{key}?stale&raw", ok: {status: [200, 404]}, value: text|absent=404}
+  list: {get: "/v1/kv/{key}?stale&raw", ok: {status: [200, 404]}, value: text|absent=404|words}
 
 backup:
   package: curl

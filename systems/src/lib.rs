@@ -67,7 +67,7 @@ pub use registry::{by_name, list};
 pub use releases::Releases;
 pub use replicas::{Digest, Digests};
 pub use retention::{LogUnit, Retention, RetentionSetting};
-pub use servers::{DEFAULT_STARTUP_TIMEOUT, Monitor, Servers};
+pub use servers::{DEFAULT_STARTUP_TIMEOUT, IdleSelector, Monitor, Servers};
 pub use snapshots::{SnapshotRules, Snapshots};
 pub use software::{FastStart, Software};
 pub use tuning::{LogFiles, Tunable};

@@ -42,6 +42,11 @@ impl Failure {
         Self::Indefinite(Reason::new(masked(why.to_string())))
     }
 
+    /// A request that cannot be sent.
+    pub(crate) fn unsupported(why: impl Display) -> Self {
+        Self::definite(format!("unsupported: {why}"))
+    }
+
     /// A malformed response, which leaves the outcome indefinite.
     pub(crate) fn bad_response(why: impl Display) -> Self {
         Self::indefinite(format!("bad-answer: {why}"))
@@ -89,6 +94,13 @@ pub(crate) async fn within<T>(
 
 /// Creates an HTTP client that keeps at most this many idle connections, and never retries or follows redirects.
 pub(crate) fn http(max_idle: usize) -> crate::Result<reqwest::Client> {
+    // This client never uses TLS. By default it would load all of this machine's certificates.
+    let client = http_builder(max_idle).tls_certs_only([]).build();
+    client.map_err(|error| Error::Failed(format!("HTTP client: {}", root(&error))))
+}
+
+/// Returns the options of [`http`], to which a client may add its own TLS.
+pub(crate) fn http_builder(max_idle: usize) -> reqwest::ClientBuilder {
     reqwest::Client::builder()
         .retry(reqwest::retry::never())
         .redirect(reqwest::redirect::Policy::none())
@@ -99,10 +111,6 @@ pub(crate) fn http(max_idle: usize) -> crate::Result<reqwest::Client> {
         .tcp_nodelay(true)
         .connect_timeout(CONNECT_TIMEOUT)
         .timeout(TOTAL_TIMEOUT)
-        // Stores are reached without TLS. Otherwise each client would load all of this machine's certificates.
-        .tls_certs_only([])
-        .build()
-        .map_err(|error| Error::Failed(format!("HTTP client: {}", root(&error))))
 }
 
 /// Classifies an HTTP error by the same rules as [`connect`] and [`within`].

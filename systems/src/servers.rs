@@ -73,6 +73,14 @@ pub trait Servers: Send + Sync {
     fn set(&self, settings: &BTreeMap<String, String>) -> Result<()>;
 }
 
+/// A selector under `reports` that selects nothing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct IdleSelector {
+    pub selector: String,
+    /// Whether a store may omit its field until something has happened, as it may a counter.
+    pub may_appear_later: bool,
+}
+
 /// Systems whose servers report their status.
 #[async_trait]
 pub trait Monitor: Send + Sync {
@@ -86,6 +94,10 @@ pub trait Monitor: Send + Sync {
     /// status.
     async fn check_ready(&self, node: &NodeId, limit: Duration) -> Result<()> {
         self.status(node, limit).await.map(drop)
+    }
+    /// Returns the selectors of a description that find no usable value in the status of any running server.
+    async fn idle_selectors(&self, _limit: Duration) -> Vec<IdleSelector> {
+        Vec::new()
     }
     /// Returns the last applied index of each of the server's logs. Empty if the server does not report it.
     async fn applied(&self, node: &NodeId, limit: Duration) -> Result<Vec<u64>> {

@@ -360,6 +360,7 @@ pub(crate) async fn teardown(environment: Option<&dyn Environment>, nodes: usize
         let nodes = (1..=nodes).map(|number| directory.join(NodeId::numbered(number).as_str()));
         for directory in nodes.chain([directory.to_owned()]) {
             testbed::container::clean_up(&directory)?;
+            testbed::files::remove_dir(&directory.join(systems::described::CERTIFICATES_DIR))?;
         }
     }
     Ok(teardown_result?)

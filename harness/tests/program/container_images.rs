@@ -163,7 +163,8 @@ fn an_image_loads_identically_from_each_format_and_an_invalid_one_is_rejected() 
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let registry = registry(&sandbox, &runtime);
     let plan = |source: &str, program: &str| {
-        let operations = "{read: {get: /}, write: {put: /}, cas: {post: /}}";
+        let operations =
+            "{read: {get: /, value: text}, write: {put: '/{value}'}, cas: {post: '/{to}'}}";
         sandbox.write("db.yaml", &format!("system: db\n{source}\nport: 1\nserver: {{start: [{program}]}}\noperations: {operations}"));
         sandbox.run(&["test", "--system", "db.yaml", "--plan"])
     };

@@ -42,6 +42,7 @@ mod python_package;
 mod recovery;
 mod replays;
 mod replicas;
+mod requests;
 mod runs;
 mod sandbox;
 mod scenarios;

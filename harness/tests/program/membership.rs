@@ -78,7 +78,7 @@ fn a_wiped_server_is_prepared_and_restarted_as_described() {
 #[test]
 fn a_refusal_names_what_the_description_lacks() {
     let sandbox = Sandbox::new();
-    sandbox.write("a.yaml", "{system: a, port: 1, server: {start: [sh]}, operations: {read: {get: /, value: json}, write: {put: /}}}");
+    sandbox.write("a.yaml", "{system: a, port: 1, server: {start: [sh]}, operations: {read: {get: /, value: json}, write: {put: '/{value}'}}}");
     for (fault, missing) in [
         ("lag", "`snapshots.installed`"),
         ("members", "section `members`"),

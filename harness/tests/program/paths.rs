@@ -5,7 +5,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
 const STORE: &str = "system: store\nport: 1\nserver: {start: [sleep, 600]}\n\
-                     operations: {read: {get: /}, write: {get: /}, cas: {get: /}}";
+                     operations: {read: {get: /, value: text}, write: {get: '/{value}'}, cas: {get: '/{to}'}}";
 const FIELDS: &str = "workloads: [register], env: loopback";
 
 fn plan(sandbox: &Sandbox, command: &str, file: &str) -> (i32, String) {

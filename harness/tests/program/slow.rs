@@ -103,7 +103,7 @@ fn impossible_faults_and_descriptions_are_rejected_before_the_run() {
         ("", "defaults: {raet: 5}", "defaults.raet"),
     ] {
         let text = format!(
-            "system: a\nport: 1\nserver: {{start: [sleep], {server}}}\noperations: {{read: {{get: /}}}}\n{more}"
+            "system: a\nport: 1\nserver: {{start: [sleep], {server}}}\noperations: {{read: {{get: /, value: text}}}}\n{more}"
         );
         sandbox.write("a.yaml", &text);
         let (code, _, output) = sandbox.run(&["test", "--system", "a.yaml", "--plan"]);

@@ -37,8 +37,12 @@ pub fn has(programs: &[&str]) -> bool {
 
 /// Returns the `initdb` of the newest PostgreSQL, and [`skip`]s the current test if there is none.
 pub fn initdb() -> Option<std::path::PathBuf> {
-    let versions = std::fs::read_dir("/usr/lib/postgresql").into_iter().flatten();
-    let programs = versions.flatten().map(|entry| entry.path().join("bin/initdb"));
+    let versions = std::fs::read_dir("/usr/lib/postgresql")
+        .into_iter()
+        .flatten();
+    let programs = versions
+        .flatten()
+        .map(|entry| entry.path().join("bin/initdb"));
     let newest = programs.filter(|program| program.exists()).max();
     if newest.is_none() {
         skip("postgresql is not installed");

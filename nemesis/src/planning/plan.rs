@@ -12,7 +12,9 @@ use crate::faults::power_loss::Survivors;
 use crate::faults::slow_link::Quality;
 use crate::faults::upgrade::Direction;
 use crate::{FaultKind, ScheduledFault};
-use serde::{Deserialize, Serialize};
+use serde::de::Error as _;
+use serde::de::value::StrDeserializer;
+use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
@@ -22,7 +24,7 @@ macro_rules! variants {
     ($($kind:ident($inner:ty)),+ $(,)?) => {
         /// The variant of a fault. Variant names are unique across all kinds.
         #[derive(
-            Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+            Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize,
         )]
         #[serde(untagged)]
         pub enum Variant {
@@ -35,6 +37,17 @@ macro_rules! variants {
                 match self {
                     $(Variant::$kind(_) => FaultKind::$kind),+
                 }
+            }
+        }
+
+        impl<'de> Deserialize<'de> for Variant {
+            fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+                let name = String::deserialize(deserializer)?;
+                $(if let Ok(inner) = <$inner>::deserialize(StrDeserializer::<D::Error>::new(&name)) {
+                    return Ok(Variant::$kind(inner));
+                })+
+                let known = [$(format!("{} has {}", FaultKind::$kind, <$inner>::ALL.map(|inner| inner.to_string()).join(", "))),+];
+                Err(D::Error::custom(format!("no fault has the variant `{name}`: {}", known.join("; "))))
             }
         }
 

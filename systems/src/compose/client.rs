@@ -65,7 +65,7 @@ pub fn describe(
     let incompatible = incompatible.map(|(name, _)| name).unique().join(", ");
     if !incompatible.is_empty() {
         notes.push(format!(
-            "the operations use no login, TLS or redirects, so they may not work with {incompatible}"
+            "the operations may not work with {incompatible}: they follow no redirects, and need `auth` for a login and `tls` for TLS"
         ));
     }
     let (requests, settings) = requests(known, server).map_err(|error| error.to_string())?;
@@ -149,14 +149,12 @@ fn port(
         ports.extend(in_files);
     }
     if let Some(&first) = ports.first() {
-        if !ports.iter().all_equal() {
-            notes.push(format!(
-                "the servers listen on different ports ({}), but a description has one `port`: give them all {first}",
-                ports.iter().unique().join(", ")
-            ));
-        }
+        notes.extend(different_ports_note(&ports));
         return first;
     }
+    let lowest = |server: &Service| server.ports.iter().map(|port| port.target).min();
+    let own_ports = Option::<Vec<u16>>::from_iter(servers.iter().map(lowest));
+    notes.extend(own_ports.and_then(|ports| different_ports_note(&ports)));
     let declared = Vec::from_iter(
         servers
             .iter()
@@ -173,6 +171,25 @@ fn port(
         ));
     }
     default_port.or(declared.first().copied()).unwrap_or(8080)
+}
+
+/// Returns what to do if the servers do not all have the same port.
+fn different_ports_note(ports: &[u16]) -> Option<String> {
+    let steps = ports
+        .array_windows()
+        .map(|[first, next]| i32::from(*next) - i32::from(*first));
+    let advice = match steps.dedup().exactly_one() {
+        _ if ports.iter().all_equal() => return None,
+        Ok(step @ 1..) => format!("add `port-step: {step}` below `port`"),
+        _ => format!(
+            "a description has one `port`, so give them all {}",
+            ports[0]
+        ),
+    };
+    let ports = ports.iter().unique().join(", ");
+    Some(format!(
+        "the servers listen on different ports ({ports}): {advice}"
+    ))
 }
 
 /// Returns the operations in YAML, and the settings that they use.

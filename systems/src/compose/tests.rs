@@ -402,6 +402,8 @@ fn a_known_store_gets_its_operations_on_its_configured_port() {
     let fields = "image: redis, command: redis-server --port 700# --requirepass x";
     translate(&cluster("db#", fields), &[])
         .assert_notes(&["different ports (7001, 7002, 7003)", "--requirepass"]);
+    translate(&cluster("db#", "image: db, ports: ['770#:770#']"), &[])
+        .assert_notes(&["different ports (7701, 7702, 7703): add `port-step: 1`"]);
     assert!(
         translate(&cluster("db#", "image: rqlite/rqlite"), &[]).yaml["server"]["bootstrap"]
             .is_mapping()

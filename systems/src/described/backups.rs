@@ -403,7 +403,7 @@ impl Backups for Described {
     }
 
     async fn bootstrap(&self) -> std::result::Result<(), RestoreError> {
-        if self.description.server.bootstrap.is_some() {
+        if !self.description.server.bootstrap.0.is_empty() {
             // A bootstrap command, such as one that creates a table, would fail on restored data.
             let starts_empty = !self.backup_section()?.load.0.is_empty();
             self.formed.store(!starts_empty, Ordering::Relaxed);

@@ -34,7 +34,7 @@ impl Body {
         })
     }
 
-    fn json(&self, resolver: &dyn Resolver) -> Result<Value, String> {
+    pub fn json(&self, resolver: &dyn Resolver) -> Result<Value, String> {
         Ok(match self {
             Body::Plain(value) => value.clone(),
             Body::Text(text) => text.fill_json(resolver)?,

@@ -4,27 +4,52 @@
 //! the outcome is indefinite. Only the last request of an operation may change anything, so the operation has definitely failed if
 //! an earlier one does not succeed.
 
+use super::connections::Connections;
 use super::description::Description;
 use super::node_context::NodeContext;
 use super::operations;
-use super::request::{Connections, Request};
+use super::request::Request;
 use super::response::{Selector, ServerResponse};
-use super::template::{Placeholder, Resolver};
+use super::template::{PREVIOUS, Placeholder, Resolver};
 use crate::replicas::NOT_A_REPLICA;
 use crate::request::{Failure, outcome};
 use crate::{Client, Result};
 use async_trait::async_trait;
 use checker::{Op, Outcome, Reason, Value};
 use std::borrow::Cow;
+use std::hash::{BuildHasher, RandomState};
+use std::sync::LazyLock;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
-/// The prefix of the placeholders that select from the response to the previous request of an operation.
-pub(super) const PREVIOUS: &str = "previous.";
+/// The id of the next client. It starts at random, because a store may remember the clients of another process, as a cached state of
+/// a tuning does. Ids fit into a signed 32-bit integer.
+static NEXT_CLIENT_ID: LazyLock<AtomicU32> =
+    LazyLock::new(|| AtomicU32::new((RandomState::new().hash_one(()) >> 34) as u32 + 1));
 
 pub struct RequestClient {
     description: &'static Description,
-    node: NodeContext,
+    sender: Sender,
     connections: Connections,
+}
+
+/// Resolves the placeholders of a client's server, and those with which a store recognizes a duplicate request.
+struct Sender {
+    node: NodeContext,
+    id: u32,
+    /// The number of the current request, from 1.
+    sequence: u64,
+}
+
+impl Resolver for Sender {
+    fn value(&self, name: &Placeholder) -> Option<Cow<'_, str>> {
+        let own = || match name.name.as_str() {
+            "client" => Some(self.id.to_string().into()),
+            "seq" => Some(self.sequence.to_string().into()),
+            _ => None,
+        };
+        self.node.value(name).or_else(own)
+    }
 }
 
 /// Returns whether the description has a request for the operation, or a program that supports it.
@@ -107,7 +132,11 @@ impl RequestClient {
     pub fn new(description: &'static Description, node: NodeContext) -> Result<Self> {
         Ok(Self {
             description,
-            node,
+            sender: Sender {
+                node,
+                id: NEXT_CLIENT_ID.fetch_add(1, Ordering::Relaxed),
+                sequence: 0,
+            },
             connections: Connections::persistent()?,
         })
     }
@@ -123,11 +152,15 @@ impl RequestClient {
         let mut previous = None;
         for lookup in self.description.lookups(name) {
             let remaining = deadline.saturating_sub(began.elapsed());
-            let server = self.node.server(lookup.port);
+            self.sender.sequence += 1;
+            let server = match self.sender.node.endpoint(lookup.port, lookup.tls) {
+                Ok(server) => server,
+                Err(failure) => return (failure.outcome(op), None),
+            };
             let response = {
-                let resolver = resolver_after(previous.as_ref(), op, &self.node, remaining);
+                let resolver = resolver_after(previous.as_ref(), op, &self.sender, remaining);
                 let response = lookup
-                    .send(&mut self.connections, server, &resolver, remaining)
+                    .send(&mut self.connections, &server, &resolver, remaining)
                     .await;
                 if let Some(lines) = &mut lines {
                     lines.extend(lookup.describe(&resolver));
@@ -149,12 +182,13 @@ impl RequestClient {
                 Err(outcome) => return (outcome, None),
             }
         }
+        self.sender.sequence += 1;
         let request = self.description.request(name);
         if let Some((lines, request)) = lines.zip(request) {
             lines.extend(request.describe(&resolver_after(
                 previous.as_ref(),
                 op,
-                &self.node,
+                &self.sender,
                 deadline,
             )));
         }
@@ -182,19 +216,22 @@ impl RequestClient {
             ));
             return (Outcome::Fail(reason), None);
         };
-        let resolver = resolver_after(previous, op, &self.node, deadline);
+        let resolver = resolver_after(previous, op, &self.sender, deadline);
         let expects_nil = matches!(op, Op::Cas { from, .. } if *from == Value::Nil);
         if expects_nil && !supports(self.description, op) {
             let reason = "unsupported: a cas that expects a missing key is not sent, since `{from}` would be empty";
             return (Outcome::Fail(Reason::new(reason)), None);
         }
-        let server = self.node.server(request.port);
+        let server = match self.sender.node.endpoint(request.port, request.tls) {
+            Ok(server) => server,
+            Err(failure) => return (failure.outcome(op), None),
+        };
         if let Some(events) = &request.events {
             let result = events
                 .watch(
                     (request, op),
                     &mut self.connections,
-                    server,
+                    &server,
                     &resolver,
                     deadline,
                 )
@@ -202,12 +239,12 @@ impl RequestClient {
             return (outcome(op, result), None);
         }
         let response = request
-            .send(&mut self.connections, server, &resolver, deadline)
+            .send(&mut self.connections, &server, &resolver, deadline)
             .await;
         let outcome = match &response {
             Err(failure) => failure.clone().outcome(op),
             Ok(response) if request.is_success(response, &resolver) => {
-                operations::outcome(op, request.value.as_ref(), response)
+                operations::outcome(op, || request.read_value(response, &resolver))
             }
             Ok(response) => {
                 let failure = if self.is_refusal(request, response, &resolver) {
@@ -228,8 +265,9 @@ impl RequestClient {
         response: &ServerResponse,
         resolver: &dyn Resolver,
     ) -> bool {
-        let mut refusals = request.fail.0.iter().chain(&self.description.fail.0);
-        refusals.any(|refusal| refusal.hold(response, resolver))
+        let mut refusals = self.description.fail.0.iter();
+        request.is_refused(response, resolver)
+            || refusals.any(|refusal| refusal.hold(response, resolver))
     }
 
     /// Explains a classification that the author of the description may not have intended.
@@ -244,7 +282,7 @@ impl RequestClient {
                 "WARNING: this response matches `fail`, but the default `ok` applies first. Define an `ok` that excludes it.".into(),
             ),
             (false, false) => {
-                let unmet = request.ok.unmet(response, resolver)?;
+                let unmet = request.ok.unmet(response, &request.scope(resolver))?;
                 Some(format!("`ok` does not match: {}", unmet.replace('\n', "\\n")))
             }
             _ => None,
@@ -268,7 +306,7 @@ impl Client for RequestClient {
                 self.explain(
                     template,
                     response,
-                    &placeholder_resolver(op, &self.node, deadline),
+                    &placeholder_resolver(op, &self.sender, deadline),
                 )
             });
         let response = response.map(|response| response.in_short());
@@ -281,12 +319,13 @@ impl Client for RequestClient {
     async fn read_local(&mut self, read: &Op, deadline: Duration) -> Outcome {
         let local_reads = &self.description.local_reads;
         let request = operations::name(read).and_then(|name| local_reads.get(name));
+        self.sender.sequence += 1;
         let (outcome, response) = self.perform(request, read, None, deadline).await;
         // The `fail` of a local read recognizes a server that holds no replica.
         let mut refusals = request.into_iter().flat_map(|request| &request.fail.0);
         match (outcome, response) {
             (Outcome::Fail(_), Some(response))
-                if refusals.any(|refusal| refusal.hold(&response, &self.node)) =>
+                if refusals.any(|refusal| refusal.hold(&response, &self.sender)) =>
             {
                 Outcome::Fail(Reason::new(format!(
                     "{NOT_A_REPLICA}: {}",
@@ -298,12 +337,7 @@ impl Client for RequestClient {
     }
 
     fn disconnect(&mut self) {
-        // Building a client should not fail after it has succeeded once. If it does, the old connection is kept.
-        if let Ok(mut fresh) = Connections::persistent() {
-            // A subscription has a connection of its own. It must outlast the requests that time out during a partition.
-            fresh.subscription = self.connections.subscription.take();
-            self.connections = fresh;
-        }
+        self.connections.close_plain();
     }
 }
 
@@ -320,7 +354,7 @@ fn resolver_after(
             selector
                 .parse::<Selector>()
                 .ok()?
-                .text(response)
+                .text(response, &others)
                 .unwrap_or_default(),
         ),
         None => others.owned(name),

@@ -1,12 +1,14 @@
 //! Control requests to a described system: readiness checks, status polls, leadership transfers and membership changes.
 
-use super::request::{Connections, Request};
+use super::connections::Connections;
+use super::request::Request;
 use super::response::ServerResponse;
 use super::status::{Detail, ReportedStatus, StatusField, only_counts};
+use super::steps::StepError;
 use super::template::Resolver;
 use super::{Described, NodeContext, description, lines, members};
 use crate::request::connect;
-use crate::{Admin, Contract, Error, Monitor, RemovedMember, Result, ServerStatus};
+use crate::{Admin, Contract, Error, IdleSelector, Monitor, RemovedMember, Result, ServerStatus};
 use async_trait::async_trait;
 use futures::future::join_all;
 use std::sync::Arc;
@@ -17,7 +19,7 @@ use testbed::{Environment, NodeId};
 const POLL_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl Described {
-    /// Sends a control request on a new connection. A store that declares `slow-response-threshold` may get a longer timeout.
+    /// Sends a control request, on a new connection unless it uses TLS. A store that declares `slow-response-threshold` may get a longer timeout.
     pub(super) async fn send(
         &self,
         request: &Request,
@@ -62,10 +64,18 @@ impl Described {
             let value = client.call(&request.client_args(context)?, limit).await?;
             return Ok(ServerResponse::of_json(value));
         }
-        let mut connections = Connections::through(self.http.clone());
+        let server = node.endpoint(request.port, request.tls);
+        let server = server.map_err(|failure| failure.reason().to_string())?;
+        // A handshake for each poll would cost more than the load of a test.
+        let is_reusable = server.tls.is_some();
+        let idle = is_reusable.then(|| node.take_idle_connections()).flatten();
+        let mut connections = idle.unwrap_or_else(|| Connections::through(self.http.clone()));
         let sent = request
-            .send(&mut connections, node.server(request.port), context, limit)
+            .send(&mut connections, &server, context, limit)
             .await;
+        if is_reusable && sent.is_ok() {
+            node.keep_idle_connections(connections);
+        }
         sent.map_err(|failure| failure.reason().to_string())
     }
 
@@ -76,20 +86,58 @@ impl Described {
         context: &NodeContext,
         limit: Duration,
     ) -> std::result::Result<ServerResponse, String> {
-        let server = context.server(request.port);
-        let why = match self.send(request, context, context, limit).await {
-            Ok(response) if request.is_success(&response, context) => return Ok(response),
-            Ok(response) => match request.ok.unmet(&response, context) {
-                Some(unmet) => format!("{unmet}, in the response {}", response.in_short()),
-                None => response.in_short(),
-            },
-            Err(why) if !request.command.is_empty() => return Err(why),
-            Err(why) => why,
+        let response = self.send_expecting_success(request, context, limit).await;
+        response.map_err(|error| Error::from(error).to_string())
+    }
+
+    /// Like [`Self::send_checked`], with an error that says whether the server has responded.
+    pub(super) async fn send_expecting_success(
+        &self,
+        request: &Request,
+        context: &NodeContext,
+        limit: Duration,
+    ) -> std::result::Result<ServerResponse, StepError> {
+        let located = |why: String| {
+            let shown = request.describe(context).unwrap_or_default();
+            format!(
+                "`{}` at {}: {why}",
+                shown.trim(),
+                context.server(request.port)
+            )
         };
-        Err(format!(
-            "`{}` at {server}: {why}",
-            request.describe(context)?.trim()
-        ))
+        let response = match self.send(request, context, context, limit).await {
+            Ok(response) if request.is_success(&response, context) => return Ok(response),
+            Ok(response) => response,
+            Err(why) if !request.command.is_empty() => return Err(StepError::no_response(why)),
+            Err(why) => return Err(StepError::no_response(located(why))),
+        };
+        let why = match request.ok.unmet(&response, &request.scope(context)) {
+            Some(unmet) => format!("{unmet}, in the response {}", response.in_short()),
+            None => response.in_short(),
+        };
+        Err(StepError::refused(located(why)))
+    }
+
+    /// Checks that the server accepts connections on its port.
+    pub(super) async fn probe_port(
+        &self,
+        context: &NodeContext,
+        limit: Duration,
+    ) -> std::result::Result<(), String> {
+        let server = match context.node().addr() {
+            // On loopback, clients go through a proxy, which accepts connections even if the server is down.
+            node_addr if node_addr.is_loopback() => {
+                (node_addr, context.own_port(context.port())).into()
+            }
+            _ => context.server(None),
+        };
+        match connect(server, limit).await {
+            Ok(_) => Ok(()),
+            Err(_) if self.description.is_library() => {
+                Err("the program has not responded to `ping`".into())
+            }
+            Err(_) => Err(format!("cannot connect to {server}")),
+        }
     }
 
     async fn fetch_status(
@@ -110,24 +158,13 @@ impl Described {
                 None if i > 0 && detail == Detail::Brief && only_counts(request) => continue,
                 None => context.cache_status(i, self.send_checked(request, &context, limit).await?),
             };
-            if (request.fail.0.iter()).any(|fail| fail.hold(&response, &context)) {
+            if request.is_refused(&response, &context) {
                 return Err(response.in_short());
             }
             reported.add(request, &response, &context);
         }
         if self.description.server.status.0.is_empty() {
-            let server = match context.node().addr() {
-                // On loopback, clients go through a proxy, which accepts connections even if the server is down.
-                node_addr if node_addr.is_loopback() => (node_addr, context.port()).into(),
-                _ => context.server(None),
-            };
-            connect(server, limit).await.map_err(|_| {
-                if self.description.is_library() {
-                    "the program has not responded to `ping`".to_owned()
-                } else {
-                    format!("cannot connect to {server}")
-                }
-            })?;
+            self.probe_port(&context, limit).await?;
         }
         // The uptime is how readers of the counters notice that a restart has reset them.
         if let (0, Some(started)) = (reported.status.uptime_ms, started) {
@@ -199,12 +236,7 @@ impl Described {
         for request in ready {
             let response = self.send_checked(request, &context, limit).await;
             let response = response.map_err(|why| format!("server.ready: {why}"))?;
-            if request
-                .fail
-                .0
-                .iter()
-                .any(|fail| fail.hold(&response, &context))
-            {
+            if request.is_refused(&response, &context) {
                 return Err(format!(
                     "server.ready: `fail` matches the response {}",
                     response.in_short()
@@ -253,6 +285,30 @@ impl Monitor for Described {
 
     async fn check_ready(&self, id: &NodeId, limit: Duration) -> Result<()> {
         self.probe_ready(id, limit).await.map_err(Error::Failed)
+    }
+
+    async fn idle_selectors(&self, limit: Duration) -> Vec<IdleSelector> {
+        let nodes = self.running_servers(None).await.unwrap_or_default();
+        let mut idle = Vec::new();
+        for request in &self.description.server.status.0 {
+            let mut responses = Vec::new();
+            for node in &nodes {
+                let response = self.send_checked(request, node, limit).await;
+                responses.extend(response.map(|response| (response, request.scope(node))));
+            }
+            for (field, selector) in &request.reports {
+                let mut all = responses.iter();
+                let is_selected =
+                    all.any(|(response, scope)| field.is_selected(selector, response, scope));
+                if !is_selected && !responses.is_empty() {
+                    idle.push(IdleSelector {
+                        selector: selector.to_string(),
+                        may_appear_later: field.may_appear_later(),
+                    });
+                }
+            }
+        }
+        idle
     }
 
     fn reports_log_start(&self) -> bool {
@@ -320,13 +376,7 @@ impl Admin for Described {
         };
         match response {
             Ok(response) if request.is_success(&response, &context) => Ok(None),
-            Ok(response)
-                if request
-                    .fail
-                    .0
-                    .iter()
-                    .any(|fail| fail.hold(&response, &context)) =>
-            {
+            Ok(response) if request.is_refused(&response, &context) => {
                 Ok(Some(describe_failure(response.in_short())))
             }
             Ok(response) => Err(Error::Failed(describe_failure(response.in_short()))),

@@ -5,6 +5,7 @@
 mod checks;
 mod logs;
 mod renamed;
+mod request_checks;
 pub(super) mod schema;
 mod setting;
 
@@ -17,8 +18,8 @@ use super::response::Conditions;
 use super::status::StatusField;
 use super::template::{Placeholder, Template};
 use super::{
-    backups, durability, library, maintenance, members, nodes, object_storage, snapshots,
-    trade_offs, tuning,
+    backups, durability, endpoint, formation, grpc, library, maintenance, members, nodes,
+    object_storage, snapshots, tls, trade_offs, tuning,
 };
 use crate::maelstrom::{self, Workload};
 use crate::{Error, Result};
@@ -54,6 +55,18 @@ pub struct Description {
     #[serde(default)]
     #[schemars(range(min = 1))]
     pub port: u16,
+    /// How much higher every port of a node is than that of the node before it, for servers that each have their own.
+    #[serde(default)]
+    pub port_step: u16,
+    /// Makes requests use TLS, and gives the nodes their certificates.
+    pub(crate) tls: Option<tls::Section>,
+    /// Headers that all requests over HTTP and gRPC share.
+    #[serde(default)]
+    pub(crate) headers: BTreeMap<String, Template>,
+    /// The credentials that all requests share.
+    pub(crate) auth: Option<endpoint::Auth>,
+    /// The `.proto` files that name the fields of gRPC messages.
+    pub(crate) grpc: Option<grpc::Section>,
     /// The settings that `--set` can change, by name. Templates refer to them as `{set.NAME}`.
     #[serde(default)]
     pub settings: BTreeMap<String, Setting>,
@@ -132,6 +145,9 @@ pub struct Description {
     /// The directory that contains the file. Relative paths are resolved against it.
     #[serde(skip)]
     pub directory: PathBuf,
+    /// The compiled files of the section `grpc`, if the description was read from a file.
+    #[serde(skip)]
+    pub(crate) schema: Option<grpc::Schema>,
     /// The text of the file, which is part of what was tested.
     #[serde(skip)]
     pub text: String,
@@ -178,9 +194,12 @@ pub struct Server {
     pub addresses: Addresses,
     /// The user that a server runs as.
     pub user: User,
-    /// The request that forms the cluster. Once all servers run, it is sent to the first one until it succeeds.
+    /// Starts each server only when the one before it accepts connections (`true`), or when this request succeeds on it.
+    pub in_order: Option<formation::InOrder>,
+    /// The steps that form the cluster. Once all servers run, each is sent to the first one until it succeeds. A step that uses
+    /// `{target}` is repeated for each other server.
     #[serde(alias = "form")]
-    pub bootstrap: Option<Request>,
+    pub bootstrap: OneOrMany<Request>,
     /// Readiness checks, sent to each server until all of them succeed.
     pub ready: OneOrMany<Request>,
     /// Requests for a server's status. Without them, faults cannot target the leader.
@@ -413,6 +432,10 @@ impl Description {
         let dir = std::path::absolute(path).map_err(|error| to_error(&error))?;
         description.directory = dir.parent().map(Path::to_owned).unwrap_or_default();
         description.expand_here();
+        if let Err((field, problem)) = description.compile_schema() {
+            let origin = path.display().to_string();
+            return Err(field_error(&document(&text, &origin)?, &field, &problem));
+        }
         let retained: &'static Self = Box::leak(Box::new(description));
         read.insert(path.to_owned(), retained);
         Ok(retained)
@@ -465,6 +488,22 @@ impl Description {
     /// Returns whether it has the section `bucket`, under any settings.
     pub fn has_bucket(&self) -> bool {
         self.bucket.is_some()
+    }
+
+    /// Returns whether a request needs more than its own fields to reach a server.
+    pub fn has_shared_settings(&self) -> bool {
+        self.tls.is_some() || self.auth.is_some() || !self.headers.is_empty() || self.port_step > 0
+    }
+
+    /// Returns what a port that the description names is on the node with this number, counted from 1.
+    pub(super) fn port_on(&self, number: usize, port: u16) -> u16 {
+        port.saturating_add(self.port_step.saturating_mul(number as u16 - 1))
+    }
+
+    /// Returns the selector with which an operation reads its result, as it is written.
+    pub fn value_selector(&self, op: &checker::Op) -> Option<String> {
+        let request = self.request(super::operations::name(op)?)?;
+        request.value.as_ref().map(ToString::to_string)
     }
 
     /// Returns the request that performs an operation.

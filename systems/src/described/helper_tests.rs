@@ -8,7 +8,7 @@ use testbed::loopback::Loopback;
 async fn a_helper_is_restarted_until_its_server_exits() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("a.yaml");
-    let text = "system: a\nport: 80\nserver: {start: [sleep, 60], helpers: {it's one: [echo, again]}}\noperations: {read: {get: /}}";
+    let text = "system: a\nport: 80\nserver: {start: [sleep, 60], helpers: {it's one: [echo, again]}}\noperations: {read: {get: /, value: text}}";
     std::fs::write(&file, text).unwrap();
     let env = Loopback::new(1, dir.path()).await.unwrap();
     let deployment = Deployment::new(Description::open(&file).unwrap(), BTreeMap::new());
@@ -55,7 +55,7 @@ async fn an_ordinary_user_has_no_capabilities_and_new_pids_at_each_start() {
     let file = dir.path().join("a.yaml");
     let script = "sh -c 'echo $$ $(id -u) $(grep CapEff /proc/self/status)'; sleep 60";
     let text = format!(
-        "system: a\nport: 80\nserver: {{user: unprivileged, start: [sh, -c, \"{script}\"]}}\noperations: {{read: {{get: /}}}}"
+        "system: a\nport: 80\nserver: {{user: unprivileged, start: [sh, -c, \"{script}\"]}}\noperations: {{read: {{get: /, value: text}}}}"
     );
     std::fs::write(&file, text).unwrap();
     let env = Loopback::new(1, dir.path()).await.unwrap();

@@ -23,6 +23,8 @@ impl SentOperation<'_> {
         let (name, store) = (operations::name(self.op)?, self.description);
         match store.cli_commands.get(name) {
             Some(command) => command.fill(self).ok(),
+            // The request alone would be refused, or go to another port.
+            None if store.has_shared_settings() => None,
             None => store
                 .request(name)?
                 .command(self.node, store.port, self)

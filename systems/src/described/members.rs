@@ -94,10 +94,7 @@ pub(super) async fn list(system: &Described, except: &NodeId) -> Result<Vec<Node
         let node = node.with_target(Some(except.clone()));
         let response = system.send_checked(request, &node, LIST_TIMEOUT).await;
         let listed = response.and_then(|response| {
-            let value = request
-                .value
-                .as_ref()
-                .map_or(Ok(Value::Null), |selector| selector.read(&response))?;
+            let value = request.read_value(&response, &node)?;
             let members = nodes_mentioned_in(system, &value).map_err(|error| error.to_string())?;
             // Reject an empty list. Otherwise a wrong `value` selector would appear to confirm every removal.
             if members.is_empty() {

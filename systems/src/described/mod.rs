@@ -3,8 +3,11 @@
 //! | module | purpose |
 //! |---|---|
 //! | `description` | parses and validates the file |
-//! | `template`, `response`, `body` | strings with placeholders, response selectors, and request bodies |
-//! | `request` | sends one request and interprets its response; `redis` implements the Redis protocol |
+//! | `template`, `response`, `filter`, `body` | strings with placeholders, response selectors, the filters of both, and request bodies |
+//! | `request`, `connections` | a request and how its response is interpreted; sending it |
+//! | `redis`, `grpc`, `text_protocol` | the protocols other than HTTP |
+//! | `endpoint`, `tls` | the headers, credentials and certificates that all requests share |
+//! | `formation` | the order of the starts, the steps that form a cluster, and the wait until it is ready |
 //! | `deployment`, `node_context` | the cluster's state; the placeholders and the server command of one node |
 //! | `placeholders` | the placeholders that are defined before a run, and in the client program |
 //! | `programs`, `jar`, `helpers` | locate programs and JAR files; supervise the programs that run next to a server |
@@ -25,6 +28,7 @@ mod class_archive;
 mod client;
 mod command;
 mod configuration;
+mod connections;
 mod contract;
 mod control;
 mod deployment;
@@ -32,7 +36,11 @@ mod description;
 mod diagnostics;
 mod digest;
 mod durability;
+mod endpoint;
 mod failed_steps;
+mod filter;
+mod formation;
+mod grpc;
 mod helpers;
 mod installation;
 mod jar;
@@ -60,6 +68,8 @@ mod steps;
 mod subscription;
 mod tasks;
 pub(crate) mod template;
+mod text_protocol;
+mod tls;
 mod trade_offs;
 mod tuning;
 mod when;
@@ -70,6 +80,7 @@ pub use manual_commands::SentOperation;
 pub use programs::{add_imports, join, named_files};
 pub(crate) use secrets::reveal_settings;
 pub use secrets::{conceal_setting, reveal_setting};
+pub use tls::CERTIFICATES_DIR;
 
 use crate::durability::Storage;
 use crate::maelstrom::client::MaelstromClient;
@@ -83,7 +94,6 @@ use crate::{
 use async_trait::async_trait;
 use checker::Op;
 pub(crate) use node_context::NodeContext;
-use request::Request;
 
 use deployment::Deployment;
 use description::Addresses;
@@ -95,12 +105,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use testbed::tracer::Patterns;
 use testbed::{Environment, NodeId, Process};
-use tokio::time::Instant;
-
-/// Interval between readiness checks.
-const READY_POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// Timeout of the request that forms a cluster.
-const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The variable that makes a program in Go collect its garbage less often. That saves a quarter of a start of etcd. A collection
 /// also waits for a thread that is held at a function, and so stops the threads that should overtake it.
@@ -252,12 +256,15 @@ impl Described {
 
 fn properties(description: &Description) -> Properties {
     let clients_are_programs = !description.client_command().is_empty();
-    let mut operations = description.operations.values();
-    let request_protocol = if operations.any(|operation| !operation.request.redis.is_empty()) {
-        "the Redis protocol"
-    } else {
-        "HTTP/1.1"
-    };
+    let mut requests = description.request("write").into_iter().chain(
+        description
+            .operations
+            .values()
+            .map(|operation| &operation.request),
+    );
+    let request_protocol = requests
+        .next()
+        .map_or("HTTP/1.1", request::Request::protocol);
     let protocol = if clients_are_programs {
         "a client program"
     } else {
@@ -325,6 +332,7 @@ impl System for Described {
             }
         }
         self.deployment.begin(env.clone()).await?;
+        self.set_up_tls().await?;
         self.serve_bucket(env.as_ref()).await?;
         if let Some(dir) = env.client_dir() {
             self.clients.begin(dir, &self.deployment)?;
@@ -335,44 +343,7 @@ impl System for Described {
     }
 
     async fn ready(&self, limit: Duration) -> Result<()> {
-        let env = self.deployment.env()?;
-        let configured = self.description.server.startup_timeout;
-        let limit = configured.map_or(limit, |within| limit.max(within.0));
-        let end = Instant::now() + limit;
-        // Run a bootstrap command only once: one such as CREATE TABLE would fail the second time.
-        let is_due =
-            |request: &&Request| request.command.is_empty() || !self.formed.load(Ordering::Relaxed);
-        let mut bootstrap = self.description.server.bootstrap.as_ref().filter(is_due);
-        loop {
-            let why = match bootstrap {
-                Some(request) => {
-                    let context = self.deployment.on(env.nodes()[0].id())?;
-                    self.send_checked(request, &context, BOOTSTRAP_TIMEOUT)
-                        .await
-                        .err()
-                        .map(|why| format!("server.bootstrap failed: {why}"))
-                }
-                None => self.why_not_ready(env.as_ref()).await,
-            };
-            let Some(why) = why else {
-                if bootstrap.take().is_none() {
-                    return self.processes.check_foreground(env.nodes()).await;
-                }
-                self.formed.store(true, Ordering::Relaxed);
-                continue;
-            };
-            self.processes.check_all(env.nodes()).await?;
-            let helpers = self.failed_helpers().into_values();
-            let why = helpers.fold(why, |why, helper| format!("{why}; {helper}"));
-            *self.awaited.lock() = Some(why.clone());
-            if Instant::now() >= end {
-                let name = &self.description.system;
-                return Err(Error::Failed(format!(
-                    "{name} is not ready after {limit:?}: {why}"
-                )));
-            }
-            tokio::time::sleep(READY_POLL_INTERVAL).await;
-        }
+        self.form(limit).await
     }
 
     async fn connect(&self, id: &NodeId) -> Result<Box<dyn Client>> {
@@ -502,7 +473,8 @@ impl Servers for Described {
             program.env.push((name.into(), value.into()));
         }
         self.await_closed_relay(id).await;
-        context.clear_cached_responses();
+        self.await_predecessors(id).await?;
+        context.forget_server();
         let now = std::time::Instant::now();
         self.deployment.state.lock().started.insert(id.clone(), now);
         for helper in self.description.server.helpers.keys() {

@@ -1,11 +1,12 @@
 //! One node of a described system: resolves placeholders for it, and builds the command of its server.
 
+use super::connections::Connections;
 use super::deployment::Deployment;
 use super::description::{Addresses, ListScope, User};
-use super::nodes;
 use super::programs::{find, search_path};
 use super::response::ServerResponse;
 use super::template::{Placeholder, Resolver, Template};
+use super::{nodes, tls};
 use crate::maelstrom;
 use crate::{Error, Result, data_dir};
 use std::borrow::Cow;
@@ -50,15 +51,24 @@ impl NodeContext {
     /// Returns the address at which clients reach this server.
     pub fn server(&self, port: Option<u16>) -> SocketAddr {
         let port = port.unwrap_or_else(|| self.port());
-        self.env.client_addr(self.node.id(), port)
+        self.env.client_addr(self.node.id(), self.own_port(port))
+    }
+
+    /// Returns what a port that the description names is on this node.
+    pub(super) fn own_port(&self, port: u16) -> u16 {
+        self.deployment.description.port_on(self.number, port)
     }
 
     /// Returns the client address of every server, by node.
     pub fn servers(&self) -> BTreeMap<&str, String> {
-        let port = self.deployment.description.port;
-        let nodes = self.env.nodes().iter().map(|node| node.id());
+        let description = self.deployment.description;
+        let address = |number, id| {
+            self.env
+                .client_addr(id, description.port_on(number, description.port))
+        };
+        let nodes = (1..).zip(self.env.nodes().iter().map(|node| node.id()));
         nodes
-            .map(|id| (id.as_str(), self.env.client_addr(id, port).to_string()))
+            .map(|(number, id)| (id.as_str(), address(number, id).to_string()))
             .collect()
     }
 
@@ -82,9 +92,21 @@ impl NodeContext {
         response
     }
 
-    /// Clears the node's cached status responses. Call this when its server is restarted.
-    pub fn clear_cached_responses(&self) {
+    pub(super) fn take_idle_connections(&self) -> Option<Connections> {
         let mut state = self.deployment.state.lock();
+        state.idle_connections.get_mut(self.node.id())?.pop()
+    }
+
+    pub(super) fn keep_idle_connections(&self, connections: Connections) {
+        let mut state = self.deployment.state.lock();
+        let idle = state.idle_connections.entry(self.node.id().clone());
+        idle.or_default().push(connections);
+    }
+
+    /// Forgets the cached status responses of the node's server, and the connections to it. Call this when it is restarted.
+    pub fn forget_server(&self) {
+        let mut state = self.deployment.state.lock();
+        state.idle_connections.remove(self.node.id());
         state
             .cached_responses
             .retain(|(node, _), _| node != self.node.id());
@@ -311,7 +333,8 @@ impl NodeContext {
 
     /// Expands a placeholder that is defined in `server.first-or-others` or `server.lists`.
     fn text(&self, name: &str) -> Option<String> {
-        let server = &self.deployment.description.server;
+        let description = self.deployment.description;
+        let server = &description.server;
         if let Some(text) = server.first_or_others.get(name) {
             let text = if self.number == 1 {
                 &text.first
@@ -331,7 +354,11 @@ impl NodeContext {
                 ("peer", None) => Some(peer.id().to_string()),
                 ("peer", Some(port)) => Some(self.route(peer.as_ref(), port).to_string()),
                 ("peer.number", None) => Some((i + 1).to_string()),
+                ("peer.ordinal", None) => Some(i.to_string()),
                 ("peer.addr", None) => Some(peer.addr().to_string()),
+                ("peer.port", None) => {
+                    Some(description.port_on(i + 1, description.port).to_string())
+                }
                 _ => self.owned(name),
             };
             list.each.fill(&with_peer).ok()
@@ -355,6 +382,7 @@ impl NodeContext {
             ("", Some(port)) => self.route(node.as_ref(), port).to_string(),
             ("addr", None) => node.addr().to_string(),
             ("number", None) => format!("{number}"),
+            ("ordinal", None) => format!("{}", number - 1),
             ("id", None) if role == "target" => self.target.as_ref()?.1.clone(),
             _ => return None,
         })
@@ -362,6 +390,15 @@ impl NodeContext {
 
     /// Returns the address at which this server reaches a port of `peer`.
     fn route(&self, peer: &dyn Node, port: u16) -> SocketAddr {
+        let before = self
+            .env
+            .nodes()
+            .iter()
+            .take_while(|node| node.id() != peer.id());
+        let port = self
+            .deployment
+            .description
+            .port_on(before.count() + 1, port);
         let is_own = peer.id() == self.node.id();
         match self.deployment.description.server.addresses {
             Addresses::PerPeer if !is_own => self.node.route(peer.id(), port),
@@ -382,11 +419,16 @@ impl Resolver for NodeContext {
         if let (Some(index), None) = (nodes::address_index(&name.name), name.port) {
             return Some(self.env.nodes().get(index)?.addr().to_string().into());
         }
+        if let Some((_, file)) = tls::FILES.iter().find(|(known, _)| *known == name.name) {
+            return Some(path(dir().join(file)));
+        }
         Some(match (name.name.as_str(), name.port) {
             ("node", None) => self.node.id().as_str().into(),
             ("number", None) => self.number.to_string().into(),
             ("addr", None) => self.node.addr().to_string().into(),
-            ("addr", Some(port)) => SocketAddr::new(self.node.addr(), port).to_string().into(),
+            ("addr", Some(port)) => SocketAddr::new(self.node.addr(), self.own_port(port))
+                .to_string()
+                .into(),
             ("first", Some(port)) => {
                 let first = self.env.nodes()[0].as_ref();
                 self.route(first, port).to_string().into()
@@ -395,12 +437,18 @@ impl Resolver for NodeContext {
             ("count", None) => count().to_string().into(),
             ("others", None) => (count() - 1).to_string().into(),
             ("majority", None) => (count() / 2 + 1).to_string().into(),
-            ("port", None) => self.deployment.description.port.to_string().into(),
+            ("port", None) => self
+                .own_port(self.deployment.description.port)
+                .to_string()
+                .into(),
             ("dir", None) => path(dir()),
             ("data", None) => path(self.data_dir()),
-            ("here" | "shared", None) if self.deployment.description.defines(&name.name) => {
+            ("here" | "shared" | "ordinal", None)
+                if self.deployment.description.defines(&name.name) =>
+            {
                 self.text(&name.name)?.into()
             }
+            ("ordinal", None) => (self.number - 1).to_string().into(),
             ("here", None) => path(self.path_on_node(&self.deployment.description.directory)),
             ("shared", None) => path(crate::shared_dir(self.node.as_ref())),
             ("run", None) => self.deployment.state.lock().run.clone().into(),

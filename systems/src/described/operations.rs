@@ -1,6 +1,5 @@
 //! Maps workload operations to a description: their names, their placeholders, and the values that they return.
 
-use super::response::{Selector, ServerResponse};
 use crate::request::{self, Failure};
 use checker::store::{self, ObjectType};
 use checker::{Key, Mop, MopResult, Op, Outcome, Ret, Value};
@@ -30,6 +29,10 @@ pub const KNOWN: [(&str, &[&str]); 21] = [
     ("unpublish", &["value"]),
     ("watch", &["from"]),
 ];
+
+/// The operations that return what their `value` selects.
+pub(super) const WITH_RESULT: [&str; 6] =
+    ["read", "list", "elements", "dequeue", "pop", "generate"];
 
 /// The only transaction that needs no client program: it appends `{value}` to the lists `{key}` and `{other}`.
 pub(super) const BATCH: (&str, &[&str]) = ("batch", &["other", "value"]);
@@ -121,19 +124,15 @@ fn text(value: &Value) -> Option<Cow<'_, str>> {
     }
 }
 
-/// Returns the outcome of a successful request, with the value that `selector` extracts from the response.
-pub fn outcome(op: &Op, selector: Option<&Selector>, response: &ServerResponse) -> Outcome {
+/// Returns the outcome of a successful request, with the value that `read` extracts from the response.
+pub fn outcome(op: &Op, read: impl FnOnce() -> Result<serde_json::Value, String>) -> Outcome {
     if op.has_no_result() {
         return Outcome::Ok(Ret::Done);
     }
     if as_batch(op).is_some() {
         return Outcome::Ok(Ret::Txn([MopResult::Done, MopResult::Done].into()));
     }
-    let found = match selector {
-        Some(selector) => selector.read(response),
-        None => Ok(serde_json::Value::Null),
-    };
-    let result = found.and_then(|found| match op {
+    let result = read().and_then(|found| match op {
         Op::List { .. } => list(&found).map(Ret::List),
         _ => Ok(Ret::Value(match (scalar(&found)?, op.key()) {
             (Value::Nil, Some(key)) if op.is_read_only() => store::initial_value(key),
@@ -177,8 +176,7 @@ mod tests {
     use serde_json::json;
 
     fn outcome_for(op: &Op, value: serde_json::Value) -> Outcome {
-        let selector: Selector = "json".parse().unwrap();
-        outcome(op, Some(&selector), &ServerResponse::of_json(value))
+        outcome(op, || Ok(value))
     }
 
     fn read(key: i64) -> Op {

@@ -43,18 +43,24 @@ pub(super) struct ClientResolver<'a> {
 }
 
 impl ClientResolver<'_> {
-    fn address(&self, node: &dyn Node, port: u16) -> String {
+    fn address(&self, node: &dyn Node, number: usize, port: u16) -> String {
+        let port = self.deployment.description.port_on(number, port);
         self.env.client_addr(node.id(), port).to_string()
     }
 
     fn list(&self, name: &str) -> Option<String> {
-        let list = self.deployment.description.server.lists.get(name)?;
+        let description = self.deployment.description;
+        let list = description.server.lists.get(name)?;
         let items = (1..).zip(self.env.nodes()).map(|(number, peer)| {
             let resolver = |name: &Placeholder| match (name.name.as_str(), name.port) {
                 ("peer", None) => Some(peer.id().to_string()),
-                ("peer", Some(port)) => Some(self.address(peer.as_ref(), port)),
+                ("peer", Some(port)) => Some(self.address(peer.as_ref(), number, port)),
                 ("peer.number", None) => Some(format!("{number}")),
+                ("peer.ordinal", None) => Some(format!("{}", number - 1)),
                 ("peer.addr", None) => Some(peer.addr().to_string()),
+                ("peer.port", None) => {
+                    Some(description.port_on(number, description.port).to_string())
+                }
                 _ => self.scalar(name),
             };
             list.each.fill(&resolver).ok()
@@ -70,7 +76,7 @@ impl ClientResolver<'_> {
             ("count", None) => nodes.len().to_string(),
             ("others", None) => (nodes.len() - 1).to_string(),
             ("majority", None) => (nodes.len() / 2 + 1).to_string(),
-            ("first", Some(port)) => self.address(nodes.first()?.as_ref(), port),
+            ("first", Some(port)) => self.address(nodes.first()?.as_ref(), 1, port),
             ("first.addr", None) => nodes.first()?.addr().to_string(),
             _ => {
                 let settings = self.deployment.settings.lock();

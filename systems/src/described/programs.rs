@@ -47,6 +47,7 @@ pub fn commands(description: &Description) -> impl Iterator<Item = &Vec<Template
     let server = &description.server;
     let requests = server
         .bootstrap
+        .0
         .iter()
         .chain(&server.ready.0)
         .chain(&server.transfer);
@@ -265,6 +266,19 @@ pub fn named_files(
         };
         files.extend(parts.filter(is_file).map(PathBuf::from));
     }
+    let certificates = description
+        .tls
+        .iter()
+        .flat_map(|tls| tls.own_paths(description, settings));
+    let protos = description
+        .schema
+        .iter()
+        .flat_map(|schema| schema.files.clone());
+    let relative = |path: PathBuf| {
+        path.strip_prefix(&description.directory)
+            .map_or(path.clone(), Path::to_owned)
+    };
+    files.extend(certificates.chain(protos).map(relative));
     if description.image_name().is_some() {
         let mounted = mount_sources(description, settings).into_iter();
         files.extend(

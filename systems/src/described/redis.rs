@@ -2,21 +2,20 @@
 //!
 //! Client libraries are avoided because they retry requests and follow redirects, which hides what a test must observe.
 
+use super::endpoint::{Endpoint, Protocol, Stream};
 use super::response::ServerResponse;
-use crate::request::{Failure, connect, within};
+use crate::request::{Failure, within};
 use serde_json::Value;
 use std::io;
-use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufStream};
-use tokio::net::TcpStream;
 
 /// Limits on a reply: the size of a string, the length of an array, and the nesting depth.
 const MAX_STRING_BYTES: usize = 64 << 20;
 const MAX_ARRAY_LEN: usize = 1 << 20;
 const MAX_DEPTH: usize = 8;
 
-pub struct Connection(BufStream<TcpStream>);
+pub struct Connection(BufStream<Stream>);
 
 /// A value, or the text of an error reply.
 type Reply = Result<Value, String>;
@@ -25,7 +24,7 @@ type Reply = Result<Value, String>;
 /// that a late reply is never attributed to another command.
 pub async fn send(
     cached: &mut Option<Connection>,
-    server: SocketAddr,
+    server: &Endpoint,
     argv: &[String],
     limit: Duration,
 ) -> Result<ServerResponse, Failure> {
@@ -36,6 +35,25 @@ pub async fn send(
     let reply = within(limit, connection.round_trip(argv)).await?;
     *cached = Some(connection);
     Ok(reply.map_or_else(ServerResponse::of_error, ServerResponse::of_json))
+}
+
+/// Opens a connection, and logs in if the description has `auth`.
+pub(super) async fn connect(server: &Endpoint, limit: Duration) -> Result<Stream, Failure> {
+    let stream = server.connect(Protocol::Unnamed, limit).await?;
+    let Some(credentials) = server.credentials.clone() else {
+        return Ok(stream);
+    };
+    let command = ["AUTH".to_owned()].into_iter().chain(credentials.user);
+    let command = Vec::from_iter(command.chain([credentials.password]));
+    let mut connection = Connection(BufStream::new(stream));
+    match within(limit, connection.round_trip(&command)).await {
+        Ok(Ok(_)) => Ok(connection.0.into_inner()),
+        Ok(Err(refusal)) => Err(Failure::definite(format!("connect: AUTH: {refusal}"))),
+        Err(failure) => Err(Failure::definite(format!(
+            "connect: AUTH: {}",
+            failure.reason()
+        ))),
+    }
 }
 
 impl Connection {
@@ -139,7 +157,7 @@ mod tests {
         reply: &'static str,
     ) -> (Result<ServerResponse, Failure>, bool, String) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let server = listener.local_addr().unwrap();
+        let server = Endpoint::plain(listener.local_addr().unwrap());
         let serving = tokio::spawn(async move {
             let (mut stream, _) = listener.accept().await.unwrap();
             let mut received = vec![0; 512];
@@ -149,7 +167,7 @@ mod tests {
         });
         let mut cached = None;
         let argv = ["GET", "k 1"].map(String::from);
-        let response = send(&mut cached, server, &argv, LIMIT).await;
+        let response = send(&mut cached, &server, &argv, LIMIT).await;
         (response, cached.is_some(), serving.await.unwrap())
     }
 

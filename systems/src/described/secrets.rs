@@ -226,6 +226,7 @@ impl Description {
         }
         let mut description = Self::parse(&text, &self.system)?;
         description.directory.clone_from(&self.directory);
+        description.schema.clone_from(&self.schema);
         description.expand_here();
         Ok(Box::leak(Box::new(description)))
     }

@@ -34,6 +34,29 @@ pub enum StatusField {
     UptimeMs,
 }
 
+impl StatusField {
+    /// Returns whether a store may omit the field until something has happened.
+    pub(super) fn may_appear_later(self) -> bool {
+        matches!(
+            self,
+            Self::SnapshotsInstalled | Self::CheckpointsWritten | Self::FirstIndex
+        )
+    }
+
+    /// Returns whether the selector finds a value of the field's type.
+    pub(super) fn is_selected(
+        self,
+        selector: &Selector,
+        response: &ServerResponse,
+        resolver: &dyn Resolver,
+    ) -> bool {
+        match self {
+            Self::Id | Self::Leader => selector.text(response, resolver).is_some(),
+            _ => selector.number(response, resolver).is_some(),
+        }
+    }
+}
+
 /// Which requests of `server.status` are sent.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Detail {
@@ -64,6 +87,7 @@ pub struct ReportedStatus {
 impl ReportedStatus {
     /// Adds the fields of one response.
     pub fn add(&mut self, request: &Request, response: &ServerResponse, resolver: &dyn Resolver) {
+        let resolver = &request.scope(resolver);
         if let Some(leads) = &request.is_leader {
             let role = if leads.hold(response, resolver) {
                 "leader"
@@ -73,13 +97,23 @@ impl ReportedStatus {
             self.status.role = role.into();
         }
         for (field, selector) in &request.reports {
-            self.set_field(*field, selector, response);
+            self.set_field(*field, selector, response, resolver);
         }
     }
 
-    fn set_field(&mut self, field: StatusField, selector: &Selector, response: &ServerResponse) {
-        let text = || selector.text(response).filter(|text| !text.is_empty());
-        let number = || selector.number(response);
+    fn set_field(
+        &mut self,
+        field: StatusField,
+        selector: &Selector,
+        response: &ServerResponse,
+        resolver: &dyn Resolver,
+    ) {
+        let text = || {
+            selector
+                .text(response, resolver)
+                .filter(|text| !text.is_empty())
+        };
+        let number = || selector.number(response, resolver);
         let status = &mut self.status;
         match field {
             StatusField::Id => self.id = text(),

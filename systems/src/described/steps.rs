@@ -1,7 +1,7 @@
 //! An operator's procedure: requests and commands that are performed on one server, one after the other.
 
 use super::request::{OneOrMany, Request};
-use super::response::{Selector, plain};
+use super::response::plain;
 use super::template::Check;
 use super::{Described, NodeContext};
 use crate::backups::RestoreError;
@@ -42,6 +42,10 @@ impl StepError {
             message,
             is_refusal: false,
         }
+    }
+
+    pub fn is_refusal(&self) -> bool {
+        self.is_refusal
     }
 
     /// Returns what the server or the command has reported. Fails if there was no response.
@@ -98,13 +102,6 @@ pub(super) fn check(steps: &[Request], known: Check<'_>) -> std::result::Result<
             _ => known(name),
         };
         step.check(known)?;
-        let mut placeholders = step.ok.templates().flat_map(|text| text.names());
-        let is_known = |name: &&_| known(name).is_ok() || step.names.contains_key(&name.name);
-        if let Some(name) =
-            placeholders.find(|name| !is_known(name) && name.name.parse::<Selector>().is_err())
-        {
-            known(name)?;
-        }
         has_value |= step.value.is_some();
     }
     Ok(())
@@ -169,9 +166,9 @@ impl Described {
             if !step.is_success(&response, &node) {
                 return Err(StepError::refused(message(response.in_short())));
             }
-            if let Some(selector) = &step.value {
-                let value = selector
-                    .read(&response)
+            if step.value.is_some() {
+                let value = step
+                    .read_value(&response, &node)
                     .map_err(|why| StepError::refused(message(why)))?;
                 match plain(&value) {
                     Some(value) => node.values.insert("value".into(), value.into_owned()),

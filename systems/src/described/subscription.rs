@@ -1,15 +1,16 @@
 //! The operation `watch`: extracts events from responses, including streaming HTTP responses with one message per line.
 
-use super::request::{Connections, Request};
+use super::connections::Connections;
+use super::endpoint::Endpoint;
+use super::request::Request;
 use super::response::{Conditions, Selector, ServerResponse, plain};
-use super::template::Resolver;
+use super::template::{Check, Resolver};
 use crate::request::{Failure, classify};
 use checker::store::PROGRESS;
 use checker::{Key, Op, Ret, Value};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::Value as Json;
-use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -63,8 +64,12 @@ pub struct Subscription {
 }
 
 /// Returns the number at the end of the selected string: `7` for both `0-7` and `stream/7`.
-fn number(selector: &Selector, event: &ServerResponse) -> Result<i64, String> {
-    let found = selector.read(event)?;
+fn number(
+    selector: &Selector,
+    event: &ServerResponse,
+    resolver: &dyn Resolver,
+) -> Result<i64, String> {
+    let found = selector.read(event, resolver)?;
     let text = plain(&found).unwrap_or_default();
     let digits = text.rsplit(|c: char| !c.is_ascii_digit()).next();
     let number = digits.and_then(|digits| digits.parse().ok());
@@ -81,6 +86,24 @@ impl Events {
         self.progress.is_some()
     }
 
+    /// Validates the placeholders.
+    pub(super) fn check(&self, known: Check<'_>) -> Result<(), String> {
+        let progress = self.progress.as_ref();
+        let mut conditions = self
+            .removed
+            .iter()
+            .chain(progress.map(|progress| &progress.conditions));
+        conditions.try_for_each(|conditions| conditions.check(known))?;
+        let optional = self
+            .compacted
+            .iter()
+            .chain(progress.map(|progress| &progress.position));
+        let mut selectors = [&self.each, &self.position, &self.value]
+            .into_iter()
+            .chain(optional);
+        selectors.try_for_each(|selector| selector.check(known))
+    }
+
     fn extract(
         &self,
         message: &ServerResponse,
@@ -89,7 +112,7 @@ impl Events {
         let retained = self
             .compacted
             .as_ref()
-            .and_then(|selector| selector.number(message));
+            .and_then(|selector| selector.number(message, resolver));
         let compaction_marker = retained
             .filter(|retained| *retained > 0)
             .map(|retained| (Key::Int((retained - 1) as i64), Value::Nil));
@@ -97,10 +120,10 @@ impl Events {
         if let Some(progress) = &self.progress
             && progress.conditions.hold(message, resolver)
         {
-            let position = number(&progress.position, message)?;
+            let position = number(&progress.position, message, resolver)?;
             received.push((Key::Int(position), Value::Text(PROGRESS.into())));
         }
-        let events = match self.each.read(message)? {
+        let events = match self.each.read(message, resolver)? {
             Json::Null => Vec::new(),
             Json::Array(events) => events,
             single => vec![single],
@@ -110,9 +133,9 @@ impl Events {
                 .removed
                 .as_ref()
                 .is_some_and(|when| when.hold(&event, resolver));
-            let value = number(&self.value, &event)?;
+            let value = number(&self.value, &event, resolver)?;
             received.push((
-                Key::Int(number(&self.position, &event)?),
+                Key::Int(number(&self.position, &event, resolver)?),
                 Value::Int(if is_removal { -value } else { value }),
             ));
         }
@@ -124,13 +147,13 @@ impl Events {
         &self,
         (template, op): (&Request, &Op),
         connections: &mut Connections,
-        server: SocketAddr,
+        server: &Endpoint,
         resolver: &dyn Resolver,
         limit: Duration,
     ) -> Result<Ret, Failure> {
         let events = |message: ServerResponse| {
             if template.is_success(&message, resolver) {
-                self.extract(&message, resolver)
+                self.extract(&message, &template.scope(resolver))
                     .map_err(|why| Failure::definite(format!("bad-answer: {why}")))
             } else {
                 Err(Failure::definite(format!("answer: {}", message.in_short())))

@@ -3,9 +3,10 @@
 //! `{name}` expands to its value in the current context, `{name:PORT}` to the address at which that port is reached,
 //! and `{name|filter}` to the filtered value. `{{` and `}}` are literal braces.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
+use super::filter::{self, Filter};
+use super::response::Selector;
 use serde::de::{self, Deserialize, Deserializer, Visitor};
+use serde_json::Value;
 use std::borrow::Cow;
 use std::fmt;
 use std::str::FromStr;
@@ -22,27 +23,15 @@ enum Segment {
 /// A placeholder.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Placeholder {
+    /// A name, or a whole selector with its filters.
     pub name: String,
     pub port: Option<u16>,
     filters: Vec<Filter>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Filter {
-    Base64,
-    Url,
-    /// In a JSON body, inserts the value as raw JSON, such as a number or `true`, instead of as a string.
-    Json,
-    /// Converts bytes to MiB, rounding up.
-    Mib,
-}
-
-const FILTERS: [(&str, Filter); 4] = [
-    ("base64", Filter::Base64),
-    ("url", Filter::Url),
-    ("json", Filter::Json),
-    ("mib", Filter::Mib),
-];
+/// The prefix of the placeholders that select from the response to the previous request of an operation.
+pub(super) const PREVIOUS: &str = "previous.";
+const DOUBLE_BRACES: &str = "double a brace to use it literally, as in `{{` and `}}`";
 
 /// Resolves placeholders to their values.
 pub trait Resolver: Sync {
@@ -144,24 +133,34 @@ impl Template {
 
 impl Placeholder {
     fn fill(&self, resolver: &dyn Resolver) -> Result<String, String> {
-        let value = resolver
-            .value(self)
-            .ok_or_else(|| format!("`{{{}}}` has no value", self.name))?;
-        let filters = self.filters.iter();
-        Ok(
-            filters.fold(value.into_owned(), |text, filter| match filter {
-                Filter::Base64 => STANDARD.encode(text),
-                Filter::Url => {
-                    percent_encoding::utf8_percent_encode(&text, percent_encoding::NON_ALPHANUMERIC)
-                        .to_string()
-                }
-                Filter::Json => text,
-                Filter::Mib => text
-                    .parse::<u64>()
-                    .map_or(text, |bytes| bytes.div_ceil(1 << 20).to_string()),
-            }),
-        )
+        let mut value = Value::from(resolver.owned(self));
+        // The text is parsed only where it becomes part of a JSON body.
+        for filter in self
+            .filters
+            .iter()
+            .filter(|filter| **filter != Filter::Json)
+        {
+            value = filter.apply(value)?;
+        }
+        match value {
+            Value::String(text) => Ok(text),
+            Value::Null => Err(format!("`{{{}}}` has no value", self.name)),
+            other => Ok(other.to_string()),
+        }
     }
+}
+
+/// Splits a text that begins with `{` into what that brace encloses and what follows. A selector may enclose further placeholders.
+fn enclosed(text: &str) -> Option<(&str, &str)> {
+    let (inner, mut depth) = (text.strip_prefix('{')?, 0);
+    for (at, brace) in inner.match_indices(['{', '}']) {
+        match brace {
+            "{" => depth += 1,
+            _ if depth == 0 => return Some((&inner[..at], &inner[at + 1..])),
+            _ => depth -= 1,
+        }
+    }
+    None
 }
 
 impl FromStr for Template {
@@ -179,10 +178,13 @@ impl FromStr for Template {
                 rest = after;
                 continue;
             }
-            let inside = from.strip_prefix('{').and_then(|from| from.split_once('}'));
-            let (inside, after) = inside.ok_or_else(|| {
-                format!("{text:?}: unmatched brace; double a brace to use it literally")
-            })?;
+            let unmatched = || {
+                format!(
+                    "{:?}: unmatched brace; {DOUBLE_BRACES}",
+                    text::shown::abbreviate(text, 80)
+                )
+            };
+            let (inside, after) = enclosed(from).ok_or_else(unmatched)?;
             if !plain.is_empty() {
                 segments.push(Segment::Text(std::mem::take(&mut plain)));
             }
@@ -209,43 +211,49 @@ impl FromStr for Placeholder {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let mut parts = text.split('|').map(str::trim);
-        let head = parts.next().unwrap_or_default();
-        let (name, port) = match head.split_once(':') {
-            None => (head, None),
-            Some((name, port)) => {
-                let port = port
-                    .parse()
-                    .map_err(|_| format!("`{{{text}}}`: {port:?} is not a port"))?;
-                (name, Some(port))
-            }
+        let shown = text::shown::abbreviate(text.trim(), 40).replace('\n', " ");
+        let parts = filter::split(text, '|');
+        if parts[0].starts_with(PREVIOUS) || Selector::has_argument(parts[0]) {
+            // The selector applies its filters to what it has selected, which may be a list, or absent.
+            let (selector, filters) = match parts.split_last() {
+                Some((&"json", selector)) => (selector, vec![Filter::Json]),
+                _ => (&parts[..], Vec::new()),
+            };
+            return Ok(Self {
+                name: selector.join("|"),
+                port: None,
+                filters,
+            });
+        }
+        let (name, port) = match parts[0].split_once(':') {
+            Some((name, port)) => (name, Some(port)),
+            None => (parts[0], None),
         };
         if name.is_empty() {
+            return Err(format!("`{{{shown}}}` has no name; {DOUBLE_BRACES}"));
+        }
+        if name.contains(['"', '\'', '{', '=', ' ', '\n']) {
             return Err(format!(
-                "`{{{text}}}` has no name; double a brace to use it literally"
+                "`{{{shown}}}` is not a placeholder; {DOUBLE_BRACES}"
             ));
         }
-        let filters = look_up(parts, "filter", &FILTERS);
+        let parse_port = |port: &str| {
+            let not_a_port = |_| {
+                format!(
+                    "`{{{shown}}}`: {:?} is not a port; {DOUBLE_BRACES}",
+                    text::shown::abbreviate(port, 20)
+                )
+            };
+            port.parse().map_err(not_a_port)
+        };
+        let filters =
+            Result::<Vec<Filter>, _>::from_iter(parts[1..].iter().map(|filter| filter.parse()));
         Ok(Self {
             name: name.to_owned(),
-            port,
-            filters: filters.map_err(|unknown| format!("`{{{text}}}`: {unknown}"))?,
+            port: port.map(parse_port).transpose()?,
+            filters: filters.map_err(|unknown| format!("`{{{shown}}}`: {unknown}"))?,
         })
     }
-}
-
-/// Looks up each word in a table. An error lists the known words.
-pub(super) fn look_up<'w, T: Copy>(
-    args: impl Iterator<Item = &'w str>,
-    what: &str,
-    table: &[(&str, T)],
-) -> Result<Vec<T>, String> {
-    let known = || Vec::from_iter(table.iter().map(|(name, _)| *name)).join(", ");
-    let found = args.map(|word| match table.iter().find(|(name, _)| *name == word) {
-        Some((_, entry)) => Ok(*entry),
-        None => Err(format!("unknown {what} `{word}`; known: {}", known())),
-    });
-    found.collect()
 }
 
 impl<'de> Deserialize<'de> for Template {
@@ -306,6 +314,10 @@ mod tests {
             "http://127.0.0.1:2379/a%20b"
         );
         assert_eq!(filled("{key|base64}").unwrap(), "YSBi");
+        assert_eq!(
+            filled("{key|base64|unbase64}{nobody|or-zero}").unwrap(),
+            "a b0"
+        );
         assert_eq!(filled("{{\"n\": {count}}}").unwrap(), "{\"n\": 17}");
         assert_eq!(filled("").unwrap(), "");
     }
@@ -313,10 +325,17 @@ mod tests {
     #[test]
     fn invalid_placeholders_are_rejected_with_a_hint() {
         assert_eq!(filled("{nobody}").unwrap_err(), "`{nobody}` has no value");
-        assert_eq!(
-            filled("{key|base46}").unwrap_err(),
-            "`{key|base46}`: unknown filter `base46`; known: base64, url, json, mib"
-        );
+        let unknown = filled("{key|base46}").unwrap_err();
+        assert!(unknown.starts_with("`{key|base46}`: unknown filter `base46`; known: base64,"));
+        for other_language in [
+            r#"{"server": true, "name": "{key}"}"#,
+            "ports { dns = -1 }",
+            "{a: b}",
+            "x {\n a\n b }",
+        ] {
+            let error = filled(other_language).unwrap_err();
+            assert!(error.contains("double a brace"), "{error}");
+        }
         assert!(filled("{key").unwrap_err().contains("unmatched brace"));
         assert!(filled("a}").unwrap_err().contains("unmatched brace"));
         assert!(filled("{}").unwrap_err().contains("has no name"));

@@ -23,11 +23,11 @@ fn a_description_error_has_its_location_and_the_allowed_values() {
             "`{previous.json.id}` needs a request before this one",
         ),
         (
-            "operations: {cas: [{get: /, value: json}, {put: /}]}",
+            "operations: {cas: [{get: /, value: json}, {put: '/{to}'}]}",
             "as in `{previous.json.version}`",
         ),
         (
-            "operations: {read: {get: /}}\nclient: {program: [a], operations: [read]}",
+            "operations: {read: {get: /, value: text}}\nclient: {program: [a], operations: [read]}",
             "`read` also has a request under `operations`",
         ),
         (
@@ -74,7 +74,7 @@ fn a_description_error_has_its_location_and_the_allowed_values() {
 #[test]
 fn a_mistake_in_a_task_or_in_traffic_is_named() {
     let head = format!(
-        "{HEAD}operations: {{read: {{get: /}}}}\nsettings: {{mode: {{default: a, one-of: [a, b], help: h}}}}\n"
+        "{HEAD}operations: {{read: {{get: /, value: text}}}}\nsettings: {{mode: {{default: a, one-of: [a, b], help: h}}}}\n"
     );
     let task = |fields| format!("maintenance: {{t: {{requests: {{post: /t}}, {fields}}}}}");
     let valid = task(
@@ -114,7 +114,7 @@ fn a_mistake_in_a_task_or_in_traffic_is_named() {
 fn a_missing_program_is_reported_with_its_package() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("my.yaml");
-    let text = "package: nostore-server\noperations: {read: {get: /}}\n";
+    let text = "package: nostore-server\noperations: {read: {get: /, value: text}}\n";
     let text = format!("{HEAD}{text}").replace("start: [a]", "start: [no-such-program]");
     std::fs::write(&path, text).unwrap();
     let Err(error) = by_name(&path.display().to_string(), Options::default()) else {
@@ -130,7 +130,7 @@ fn a_missing_program_is_reported_with_its_package() {
 fn a_missing_source_file_is_reported_with_its_directory() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("my.yaml");
-    let text = format!("{HEAD}operations: {{read: {{get: /}}}}\n");
+    let text = format!("{HEAD}operations: {{read: {{get: /, value: text}}}}\n");
     std::fs::write(&path, text.replace("start: [a]", "start: [sh, stroe.sh]")).unwrap();
     let created = by_name(&path.display().to_string(), Options::default());
     let error = created.err().expect("it is refused").to_string();
@@ -145,7 +145,8 @@ fn a_missing_source_file_is_reported_with_its_directory() {
 #[test]
 fn a_store_counts_as_installed_only_if_all_its_programs_are() {
     let installed = |server: &str| {
-        let text = format!("{HEAD}operations: {{read: {{get: /}}}}").replace("start: [a]", server);
+        let text = format!("{HEAD}operations: {{read: {{get: /, value: text}}}}")
+            .replace("start: [a]", server);
         programs::installed(
             &Description::parse(&text, "my.yaml").unwrap(),
             &Default::default(),
@@ -205,7 +206,11 @@ async fn a_cas_that_expects_a_missing_key_fails_without_being_sent() {
         from: checker::Value::Nil,
         to: 1.into(),
     };
-    let (outcome, lines) = trace("{read: {get: /}, cas: {put: '/{key}/{from}/{to}'}}", &cas).await;
+    let (outcome, lines) = trace(
+        "{read: {get: /, value: text}, cas: {put: '/{key}/{from}/{to}'}}",
+        &cas,
+    )
+    .await;
     assert!(
         matches!(&outcome, checker::Outcome::Fail(reason) if reason.to_string().contains("expects a missing key")),
         "{outcome:?}"
@@ -216,12 +221,20 @@ async fn a_cas_that_expects_a_missing_key_fails_without_being_sent() {
 #[tokio::test]
 async fn a_trace_explains_a_surprising_classification() {
     let read = checker::Op::Read { key: 7.into() };
-    let (_, lines) = trace("{read: {get: /, ok: {text: 'Error: busy'}}}", &read).await;
+    let (_, lines) = trace(
+        "{read: {get: /, value: text, ok: {text: 'Error: busy'}}}",
+        &read,
+    )
+    .await;
     assert_eq!(
         lines[2],
         r"`ok` does not match: text is `Error: busy\n`, not `Error: busy`"
     );
-    let (_, lines) = trace("{read: {get: /, fail: {text: 'Error: *'}}}", &read).await;
+    let (_, lines) = trace(
+        "{read: {get: /, value: text, fail: {text: 'Error: *'}}}",
+        &read,
+    )
+    .await;
     assert!(
         lines[2].starts_with("WARNING: this response matches `fail`"),
         "{lines:?}"

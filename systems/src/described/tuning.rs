@@ -68,7 +68,7 @@ pub(crate) struct Section {
 /// The connections of the loads that are not checked.
 #[derive(Default)]
 pub(super) struct BulkConnections {
-    grpc: Arc<pool::Pool<grpc::Connection>>,
+    grpc: Arc<pool::Pool<super::grpc::Connection>>,
     pipeline: Arc<pool::Pool<pipeline::Connection>>,
 }
 
@@ -246,7 +246,7 @@ impl Batch {
                 Ok(())
             }
             _ if is_redis => Err("for a Redis command, `each` must be a list of strings".into()),
-            _ if has_batch.get() && (self.request.body.is_some() || !self.request.client.is_empty()) => Ok(()),
+            _ if has_batch.get() && (self.request.body.is_some() || self.request.json.is_some() || !self.request.client.is_empty()) => Ok(()),
             _ => Err(
                 "`request` must be a Redis command, a `client` call with `{batch}`, or an HTTP request with `{batch}` in its body"
                     .into(),
@@ -330,13 +330,13 @@ impl BulkWrites for Described {
             return Some(Box::new(grpc::Writer::new(
                 &grpc.write,
                 &pools.grpc,
-                node.server(grpc.port),
+                node.endpoint(grpc.port, None).ok()?,
             )));
         }
         let pipeline = self.pipeline()?;
         Some(Box::new(pipeline.writer(
             &pools.pipeline,
-            node.server(pipeline.port),
+            node.endpoint(pipeline.port, None).ok()?,
             &self.description.fail.0,
         )?))
     }
@@ -394,16 +394,14 @@ impl Tunable for Described {
     async fn count_keys(&self, id: &NodeId) -> Result<Option<u64>> {
         let section = self.description.tuning.as_ref();
         let request = section.and_then(|section| section.key_count.as_ref());
-        let Some((request, selector)) =
-            request.and_then(|request| Some((request, request.value.as_ref()?)))
-        else {
+        let Some(request) = request else {
             return Ok(None);
         };
         let failed = |why: String| Error::Failed(format!("{id}: {KEY_COUNT}: {why}"));
         let node = self.deployment.on(id)?;
         let response = self.send(request, &node, &node, COUNT_TIMEOUT).await;
         let response = response.map_err(failed)?;
-        let value = selector.read(&response).ok();
+        let value = request.read_value(&response, &node).ok();
         let count = value.and_then(|value| plain(&value)?.parse().ok());
         let count = count.filter(|_| request.is_success(&response, &node));
         count
@@ -422,10 +420,15 @@ impl Tunable for Described {
         if let Some(grpc) = self.grpc()
             && let Some(call) = &grpc.batch
         {
-            let server = self.deployment.on(id)?.server(grpc.port);
-            let sent = grpc::Writer::new(call, &self.bulk_connections.grpc, server)
-                .send(writes, timeout)
-                .await;
+            let node = self.deployment.on(id)?;
+            let sent = match node.endpoint(grpc.port, None) {
+                Ok(server) => {
+                    grpc::Writer::new(call, &self.bulk_connections.grpc, server)
+                        .send(writes, timeout)
+                        .await
+                }
+                Err(failure) => Err(failure),
+            };
             return sent.map_err(|failure| {
                 Error::Failed(format!("{id}: tuning.grpc.batch: {}", failure.reason()))
             });
@@ -444,9 +447,11 @@ impl Tunable for Described {
             self.send(request, &node, &resolver, timeout).await
         } else {
             let command = batch.command(writes, &node).map_err(failed)?;
-            redis::send(&mut None, node.server(request.port), &command, timeout)
-                .await
-                .map_err(|failure| failure.reason().to_string())
+            let sent = match node.endpoint(request.port, request.tls) {
+                Ok(server) => redis::send(&mut None, &server, &command, timeout).await,
+                Err(failure) => Err(failure),
+            };
+            sent.map_err(|failure| failure.reason().to_string())
         };
         let response = response.map_err(failed)?;
         if request.is_success(&response, &node) {
@@ -466,7 +471,7 @@ mod tests {
 
     fn parse(section: &str) -> Result<Section> {
         let text = format!(
-            "{{system: a, port: 1, server: {{start: [a]}}, operations: {{read: {{get: /}}}}, \
+            "{{system: a, port: 1, server: {{start: [a]}}, operations: {{read: {{get: /, value: text}}}}, \
              settings: {{every: {{default: 1, to: 9, help: h}}}}, tuning: {section}}}"
         );
         Ok(Description::parse(&text, "a.yaml")?.tuning.unwrap())
@@ -577,8 +582,8 @@ mod tests {
                 "a write can use",
             ),
             (
-                "{grpc: {write: {method: /a/b, fields: {1: [a]}}}}",
-                "expected a string, or a map",
+                "{grpc: {write: {method: /a/b, fields: [a]}}}",
+                "must be a map",
             ),
         ] {
             let error = parse(section).unwrap_err().to_string();

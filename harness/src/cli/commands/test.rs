@@ -216,7 +216,15 @@ pub fn run(args: &Test) -> Result<u8> {
                 .execute(spec.clone(), seed, args.binary.clone(), &args.store.runs)
                 .await;
             session.progress().finish();
-            let printed = executed.and_then(|run| {
+            let printed = executed.and_then(|mut run| {
+                if run.results.is_wrong_before_faults && std::path::Path::new(&spec.system).is_file() {
+                    let system = text::shell::quoted(&spec.system);
+                    let advice = format!(
+                        "No fault had been injected yet, so first check that the description reads the responses correctly: \
+                         shakedown system try {system}"
+                    );
+                    run.report.conclusions.insert(1, advice.into());
+                }
                 let results = &run.results;
                 conclusion.add(Subject::Run, name, results.valid.into(), &results.reason);
                 let pages = if args.repeats > 1 {

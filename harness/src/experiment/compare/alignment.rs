@@ -175,7 +175,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("small.yaml");
         let text = "{system: small, port: 1, server: {start: [sh], status: {get: /, is-leader: {text: a}}}, \
-                    operations: {read: {get: /, value: text}, write: {put: /}, cas: {post: /}}}";
+                    operations: {read: {get: /, value: text}, write: {put: '/{value}'}, cas: {post: '/{to}'}}}";
         std::fs::write(&file, text).unwrap();
         let [a, b] = ["strata", file.to_str().unwrap()].map(|system| ComparedVariant {
             flags: String::new(),

@@ -347,7 +347,7 @@ mod tests {
     fn description(directory: &Path, program: &str, fields: &str) -> String {
         let path = directory.join(format!("{program}.yaml"));
         let text = format!(
-            "{{system: small, port: 1, server: {{start: [{program}]}}, operations: {{read: {{get: /, value: text}}, write: {{put: /}}}}, {fields}}}"
+            "{{system: small, port: 1, server: {{start: [{program}]}}, operations: {{read: {{get: /, value: text}}, write: {{put: '/{{value}}'}}}}, {fields}}}"
         );
         std::fs::write(&path, text).unwrap();
         path.display().to_string()

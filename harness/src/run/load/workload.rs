@@ -19,8 +19,14 @@ pub fn check_served(names: &[String], system: &dyn System) -> Result<()> {
     for name in names {
         let ops = sample_operations(name)?;
         if let Some(op) = ops.iter().find(|op| !system.supports(op)) {
+            let advice = match op {
+                Op::Cas { .. } if name.starts_with("register") => {
+                    "use `register:cas=0`, which has none"
+                }
+                _ => "remove it, or choose another system",
+            };
             return Err(Failure::usage(format!(
-                "workloads: {name}: system {} does not support the `{}` operations of this workload; remove it, or choose another system",
+                "workloads: {name}: system {} does not support the `{}` operations of this workload; {advice}",
                 system.name(),
                 op.name()
             )));

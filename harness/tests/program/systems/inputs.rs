@@ -90,7 +90,7 @@ fn a_server_that_exits_at_once_is_reported_with_its_exit_status() {
     ] {
         let server = format!("server: {{start: [sh, -c, '{script}'], ready: {{get: /}}}}");
         let description = format!(
-            "port: 8080\ndefaults: {{nodes: 1}}\n{server}\noperations: {{read: {{get: /}}}}"
+            "port: 8080\ndefaults: {{nodes: 1}}\n{server}\noperations: {{read: {{get: /, value: text}}}}"
         );
         let (code, output) = run(&description, "system try store.yaml");
         assert!(code == 255 && output.contains(expected), "{output}");

@@ -41,6 +41,15 @@ impl Ageing {
     }
 }
 
+/// Takes the seconds of the restarts with one interval, and with shorter ones. A shorter log cannot make a restart slower, so if one
+/// of those was much slower than all of these, something else delayed it. Returns how long that took at most.
+pub(super) fn unexplained_delay_s(own: &[f64], shorter: &[f64]) -> Option<f64> {
+    let slowest = |times: &[f64]| times.iter().copied().reduce(f64::max);
+    let fastest_s = own.iter().chain(shorter).copied().reduce(f64::min)?;
+    let slowest_s = slowest(shorter)?;
+    (slowest_s > MIN_RATIO * slowest(own)?).then_some(slowest_s - fastest_s)
+}
+
 /// Returns the seconds that each checkpoint adds, if a t-test shows that they are not due to noise.
 fn significant_slope(restarts: &[(u32, f64)]) -> Option<f64> {
     let points = Vec::from_iter(restarts.iter().map(|(age, time)| (f64::from(*age), *time)));
@@ -63,6 +72,13 @@ mod tests {
     fn noise_is_no_ageing() {
         assert_eq!(Ageing::new(&[(1, 1.0), (7, 1.1), (19, 1.2)]), None);
         assert_eq!(Ageing::new(&[(1, 1.0), (1, 3.0)]), None);
+    }
+
+    #[test]
+    fn only_a_much_slower_restart_with_a_shorter_interval_is_unexplained() {
+        assert_eq!(unexplained_delay_s(&[1.5, 2.5], &[3.5, 5.5]), Some(4.0));
+        assert_eq!(unexplained_delay_s(&[1.5, 2.5], &[0.5, 3.0]), None);
+        assert_eq!(unexplained_delay_s(&[1.5, 2.5], &[]), None);
     }
 
     #[test]

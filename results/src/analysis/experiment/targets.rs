@@ -1,8 +1,9 @@
 //! Checks the results of one variant against the targets.
 
 use super::advice::MAX_FLAT_RATIO;
-use super::ageing::Ageing;
+use super::ageing::{Ageing, unexplained_delay_s};
 use super::estimate::{Estimate, MIN_SAMPLES};
+use super::layout::rank;
 use super::summary::Row;
 use crate::analysis::statistics::median;
 use crate::records::experiment::{Cell, Experiment, Fault, Method, Metric};
@@ -50,6 +51,8 @@ pub enum Doubt {
     Shortfall,
     /// Failovers with other intervals took longer, and those intervals were not shown to be the cause.
     OtherIntervals,
+    /// Restarts with a shorter interval were much slower, for a reason that may apply to this one too.
+    ShorterIntervals,
 }
 
 impl TargetResult {
@@ -143,6 +146,11 @@ impl Experiment {
             && estimate.median.value().unwrap_or_default() + added_s > limit
         {
             result.doubt = Some(Doubt::Ageing);
+        } else if all < RECOVERIES_PER_MISS
+            && let Some(added_s) = self.delay_of_shorter_intervals_s(variant, fault)
+            && estimate.median.value().unwrap_or_default() + added_s > limit
+        {
+            result.doubt = Some(Doubt::ShorterIntervals);
         } else if !fault.takes_service() && self.lacks_load(variant, fault) {
             result.doubt = Some(Doubt::Shortfall);
         } else if pooled.is_none()
@@ -232,6 +240,28 @@ impl Experiment {
             }
         });
         unseen.map(|(_, ageing)| ageing.added_s).reduce(f64::max)
+    }
+
+    /// Returns the seconds by which something other than the log has delayed the restarts with shorter intervals. The checked runs
+    /// count too: their servers go through many checkpoints, even if the crash trials had no time for that.
+    fn delay_of_shorter_intervals_s(&self, variant: usize, fault: Fault) -> Option<f64> {
+        if !fault.hits_all() {
+            return None;
+        }
+        let restarts_s = |variant: usize| {
+            let readings = [Metric::Rto, Metric::CheckedRto]
+                .map(|metric| self.readings(self.cells_with(variant, fault), metric))
+                .concat();
+            let measured = readings.into_iter().filter(|time| time.is_measured());
+            Vec::from_iter(measured.filter_map(|time| time.value()))
+        };
+        let interval = |variant: usize| self.variants[variant].interval.map(rank);
+        let others = self.other_intervals(variant);
+        let shorter = others.filter(|other| interval(*other) < interval(variant));
+        unexplained_delay_s(
+            &restarts_s(variant),
+            &Vec::from_iter(shorter.flat_map(restarts_s)),
+        )
     }
 
     /// Returns the age and the time of each restart at the end of a cycle. The election is left out, because it varies on its own.

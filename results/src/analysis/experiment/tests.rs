@@ -317,6 +317,15 @@ fn a_long_interval_that_had_no_time_to_age_inherits_what_a_short_one_has_shown()
 }
 
 #[test]
+fn a_slow_restart_with_a_shorter_interval_withholds_a_longer_one_that_it_would_make_miss() {
+    for (slow_s, expected) in [(2.0, Met), (4.9, Undecided)] {
+        let mut experiment = tuning(Some(5.0));
+        experiment.plant(0, Fault::KillAll, &[(Metric::CheckedRto, slow_s)]);
+        assert_eq!(Summary::new(&experiment).rows[2].status, expected);
+    }
+}
+
+#[test]
 fn a_slow_failover_with_one_interval_counts_for_all_if_the_interval_does_not_matter() {
     for (slow_s, expected) in [(1.3, Met), (6.3, Undecided)] {
         let mut experiment = tuning(Some(3.0));

@@ -87,6 +87,9 @@ pub struct Results {
     pub rto: RtoReport,
     pub rpo: Rpo,
     pub faults: Vec<FaultSummary>,
+    /// Whether a client received a wrong response before any fault had begun.
+    #[serde(skip)]
+    pub is_wrong_before_faults: bool,
     /// Time from the request for a fault until it took effect, by kind of fault.
     #[serde(default)]
     pub onset: BTreeMap<String, Onset>,
@@ -130,7 +133,11 @@ pub fn measure(recorded: &Recorded) -> Results {
     run.remarks
         .extend(missed_rate.filter(|remark| !recorded.run.remarks.contains(remark)));
     let gates = gates::gates(recorded, &fault_lifecycles, &faults, &ops);
+    let first_wrong_ms = crate::records::story::Story::first_wrong_response_ms(recorded);
+    let is_wrong_before_faults =
+        first_wrong_ms.is_some_and(|ms| faults.iter().all(|fault| ms < fault.intend_ms));
     let mut results = Results {
+        is_wrong_before_faults,
         format: Results::format(),
         valid: overall(recorded.verdicts.values(), gates.values()),
         reason: overall_reason(&recorded.verdicts, &gates, &faults),

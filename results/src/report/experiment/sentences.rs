@@ -303,6 +303,11 @@ impl Report<'_> {
                         "{subject} can take {value}, and restarts get slower with each checkpoint"
                     );
                 }
+                Some(Doubt::ShorterIntervals) => {
+                    return format!(
+                        "{subject} was much slower with a shorter interval, which the log cannot explain"
+                    );
+                }
                 Some(Doubt::OtherIntervals) => {
                     return format!("{subject} was sometimes too slow with other intervals");
                 }

@@ -2,24 +2,25 @@
 //! used.
 
 use super::{Addresses, Description, EmptyResolver, ListScope, Operation, Request, Template};
-use crate::described::client::PREVIOUS;
+use crate::described::formation::InOrder;
 use crate::described::object_storage;
 use crate::described::operations::{self, CLIENT_LOCAL_READS, KNOWN, LOCAL_READS, WATCH_PROGRESS};
 use crate::described::response::Selector;
-use crate::described::template::{Check, Placeholder};
-use crate::described::{durability, nodes, steps};
+use crate::described::template::{Check, PREVIOUS, Placeholder};
+use crate::described::{durability, nodes, steps, tls};
 use std::path::Path;
 use text::similar;
 
 /// An error holds the path of the invalid field and the problem.
-type Checked = Result<(), (String, String)>;
+pub(super) type Checked = Result<(), (String, String)>;
 
 const NO_COMMAND: &str = "expected a list of the program and its arguments";
 const PLAIN_NAME: &str = "expected a name made of letters, digits, '-', '_' and '.'";
 /// Placeholders that are defined on a node.
-const NODE: [&str; 15] = [
+const NODE: [&str; 16] = [
     "node",
     "number",
+    "ordinal",
     "addr",
     "first",
     "first.addr",
@@ -35,7 +36,7 @@ const NODE: [&str; 15] = [
     "majority",
 ];
 /// Placeholders that are known before a run, besides the settings.
-const STATIC: [&str; 2] = ["here", "port"];
+pub(super) const STATIC: [&str; 2] = ["here", "port"];
 /// Additional placeholders that have the same value on all nodes.
 const CLUSTER: [&str; 7] = [
     "run",
@@ -46,21 +47,35 @@ const CLUSTER: [&str; 7] = [
     "first",
     "first.addr",
 ];
-const PEER: [&str; 3] = ["peer", "peer.number", "peer.addr"];
-const TARGET: [&str; 4] = ["target", "target.id", "target.addr", "target.number"];
-const LEADER: [&str; 3] = ["leader", "leader.addr", "leader.number"];
-const OPERATION: [&str; 2] = ["key", "deadline_ms"];
+const PEER: [&str; 5] = [
+    "peer",
+    "peer.number",
+    "peer.ordinal",
+    "peer.addr",
+    "peer.port",
+];
+const TARGET: [&str; 5] = [
+    "target",
+    "target.id",
+    "target.addr",
+    "target.number",
+    "target.ordinal",
+];
+const LEADER: [&str; 4] = ["leader", "leader.addr", "leader.number", "leader.ordinal"];
+pub(super) const OPERATION: [&str; 4] = ["key", "deadline_ms", "client", "seq"];
+/// The placeholders that can have a port, as in `{addr:2379}`.
+const ADDRESSES: [&str; 5] = ["addr", "first", "peer", "target", "leader"];
 
-fn at_path(path: &str, checked: Result<(), String>) -> Checked {
+pub(super) fn at_path(path: &str, checked: Result<(), String>) -> Checked {
     checked.map_err(|problem| (path.to_owned(), problem))
 }
 
-fn refuse(path: &str, problem: impl Into<String>) -> Checked {
+pub(super) fn refuse(path: &str, problem: impl Into<String>) -> Checked {
     Err((path.to_owned(), problem.into()))
 }
 
 /// Checks every placeholder in the templates of a field.
-fn check_templates<'t>(
+pub(super) fn check_templates<'t>(
     path: &str,
     all: impl IntoIterator<Item = &'t Template>,
     known: Check,
@@ -68,20 +83,14 @@ fn check_templates<'t>(
     at_path(path, all.into_iter().try_for_each(|text| text.check(known)))
 }
 
-/// Checks requests, in which response selectors are also valid placeholders.
 fn check_requests<'a>(
     path: &str,
     all: impl IntoIterator<Item = &'a Request>,
     known: Check,
 ) -> Checked {
-    let known = |name: &Placeholder| match name.name.parse::<Selector>() {
-        Ok(_) => Ok(()),
-        Err(_) => known(name),
-    };
     at_path(
         path,
-        all.into_iter()
-            .try_for_each(|request| request.check(&known)),
+        all.into_iter().try_for_each(|request| request.check(known)),
     )
 }
 
@@ -144,7 +153,8 @@ impl Description {
         self.check_logs()?;
         self.check_trade_offs()?;
         self.check_storage()?;
-        self.check_procedures()
+        self.check_procedures()?;
+        self.check_shared()
     }
 
     fn check_logs(&self) -> Checked {
@@ -242,11 +252,12 @@ impl Description {
                         "`{{{}}}` needs a request before this one",
                         name.name
                     )),
-                    Some(selector) => selector.parse::<Selector>().map(drop),
+                    Some(selector) => selector.parse::<Selector>()?.check(&known),
                     None => known(name),
                 };
                 check_requests(path, [request], &known)?;
             }
+            self.check_completeness(name, own)?;
             let is_more_than_read = |request: &Request| {
                 !request.command.is_empty()
                     || !request.client.is_empty()
@@ -257,6 +268,28 @@ impl Description {
                 let problem = "the requests before the last one are network requests without `value`. \
                                The next one selects from their response, as in `{previous.json.version}`";
                 return refuse(path, problem);
+            }
+        }
+        Ok(())
+    }
+
+    /// Rejects an operation that drops its argument or its result, because every history of it would look like a violation.
+    fn check_completeness(&self, name: &str, arguments: &[&str]) -> Checked {
+        let (path, Some(request)) = (&format!("operations.{name}"), self.request(name)) else {
+            return Ok(());
+        };
+        if operations::WITH_RESULT.contains(&name) && request.value.is_none() {
+            return refuse(
+                path,
+                "`value` is needed to select the result from the response, as in `value: json.value`",
+            );
+        }
+        for written in arguments
+            .iter()
+            .filter(|name| ["value", "to"].contains(name))
+        {
+            if !request.uses(|name| name == *written) {
+                return refuse(path, format!("the request never sends `{{{written}}}`"));
             }
         }
         Ok(())
@@ -431,10 +464,10 @@ impl Description {
         }
         for (name, Operation { request, .. }) in &self.operations {
             let path = &format!("operations.{name}");
-            let Some((_, own)) = operations::all().find(|(known, _)| known == name) else {
+            if !operations::names().contains(&name.as_str()) {
                 let known = suggestion(name, &operations::names());
                 return refuse(path, format!("no such operation{known}"));
-            };
+            }
             let wants_progress = name == WATCH_PROGRESS.0;
             if request.events.is_some() != (name == "watch" || wants_progress) {
                 let problem = "`watch` needs `events`, which no other operation accepts";
@@ -449,12 +482,6 @@ impl Description {
                     "`watch-progress` needs `events.progress`, which `watch` does not accept";
                 return refuse(path, problem);
             }
-            let known = self.node_names(&[&OPERATION, own]);
-            let known = |name: &Placeholder| match name.name.strip_prefix(PREVIOUS) {
-                Some(selector) => selector.parse::<Selector>().map(drop),
-                None => known(name),
-            };
-            check_requests(path, [request], &known)?;
         }
         Ok(())
     }
@@ -507,7 +534,7 @@ impl Description {
         }
         let server = &self.server;
         let own = [
-            ("server.bootstrap", server.bootstrap.as_slice()),
+            ("server.bootstrap", &server.bootstrap.0[..]),
             ("server.ready", &server.ready.0),
             ("server.status", &server.status.0),
             ("server.transfer", server.transfer.as_slice()),
@@ -578,15 +605,24 @@ impl Description {
             let both = [&text.first, &text.others];
             check_templates(&format!("server.first-or-others.{name}"), both, &in_text)?;
         }
-        check_requests("server.bootstrap", &server.bootstrap, on_node)?;
+        if let Some(InOrder::After(request)) = &server.in_order {
+            check_requests("server.in-order", [request.as_ref()], on_node)?;
+        }
+        let with_target = self.node_names(&[&TARGET]);
+        at_path(
+            "server.bootstrap",
+            steps::check(&server.bootstrap.0, &with_target),
+        )?;
         check_requests("server.ready", &server.ready.0, on_node)?;
         check_requests("server.status", &server.status.0, on_node)?;
-        let with_target = self.node_names(&[&TARGET]);
         check_requests("server.transfer", &server.transfer, &with_target)
     }
 
     /// Like [`Self::names`], and also accepts everything that has a value on a node.
-    fn node_names(&self, more: &[&[&str]]) -> impl Fn(&Placeholder) -> Result<(), String> + use<> {
+    pub(super) fn node_names(
+        &self,
+        more: &[&[&str]],
+    ) -> impl Fn(&Placeholder) -> Result<(), String> + use<> {
         let defined = self
             .server
             .lists
@@ -596,17 +632,38 @@ impl Description {
         if self.has_bucket() {
             defined.extend(object_storage::PLACEHOLDERS);
         }
+        if self
+            .tls
+            .as_ref()
+            .is_some_and(tls::Section::generates_certificates)
+        {
+            defined.extend(tls::FILES.map(|(name, _)| name));
+        }
         self.names(&[&more.concat(), &NODE, &defined])
     }
 
     /// Returns a check that accepts only these placeholders and the settings.
-    fn names(&self, known: &[&[&str]]) -> impl Fn(&Placeholder) -> Result<(), String> + use<> {
+    pub(super) fn names(
+        &self,
+        known: &[&[&str]],
+    ) -> impl Fn(&Placeholder) -> Result<(), String> + use<> {
         let mut known = Vec::from_iter(known.concat().into_iter().map(str::to_owned));
         known.extend(self.settings.keys().map(|key| format!("set.{key}")));
-        move |Placeholder { name, .. }| {
+        move |Placeholder { name, port, .. }| {
             let is_on_node = || known.iter().any(|known| known == "addr");
             if known.contains(name) || nodes::address_index(name).is_some() && is_on_node() {
-                return Ok(());
+                return match port {
+                    Some(port) if !ADDRESSES.contains(&name.as_str()) => Err(format!(
+                        "`{{{name}}}` cannot have a port; write `{{{name}}}:{port}`, or `{{addr:{port}}}` for the node's address"
+                    )),
+                    None if name == "first" => Err("`{first}` needs a port, as in `{first:8080}`; the address alone is `{first.addr}`".into()),
+                    _ => Ok(()),
+                };
+            }
+            if tls::FILES.iter().any(|(file, _)| file == name) && is_on_node() {
+                return Err(format!(
+                    "`{{{name}}}` needs the section `tls` without an `authority` of your own, such as `tls: {{}}`"
+                ));
             }
             let known = suggestion(name, &Vec::from_iter(known.iter().map(String::as_str)));
             Err(format!("`{{{name}}}` is not defined here{known}"))

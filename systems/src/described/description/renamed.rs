@@ -143,7 +143,7 @@ pub(super) mod tests {
         );
         let typo = error("tells", "tels");
         assert!(
-            typo.ends_with("`is-leader`, `reports`; did you mean `reports`?"),
+            typo.contains("`is-leader`, `reports`") && !typo.contains("`tells`"),
             "{typo}"
         );
     }

@@ -90,8 +90,8 @@ impl JsonSchema for Selector {
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
         json_schema!({
             "type": "string",
-            "description": "Selects a part of a response: `status`, `text`, `error`, `json.PATH`, `field.NAME` or \
-                            `metric.NAME`. The filters `|unbase64`, `|json`, `|words`, `|or-zero` and `|absent=STATUS` may follow.",
+            "description": "Selects a part of a response: `status`, `text`, `error`, `json.PATH`, `field.NAME`, `word.POSITION`, \
+                            `header.NAME`, `metric.NAME` or `message.NUMBERS`. Filters such as `|unbase64` and `|non-empty` may follow.",
         })
     }
 }
@@ -109,7 +109,7 @@ impl JsonSchema for Conditions {
         });
         json_schema!({
             "anyOf": [all, {"type": "array", "items": all, "minItems": 1}],
-            "description": "Maps selectors (`status`, `text`, `error`, `json.PATH`, `field.NAME`, `metric.NAME`) to the \
+            "description": "Maps selectors such as `status` and `json.PATH` to the \
                             expected value, to a list of alternatives, or to null for a missing value. Of a list of such maps, one must hold.",
         })
     }
@@ -206,7 +206,7 @@ mod tests {
             ("unprivileged", "nobody"),
             ("snapshots-installed", "snapshots"),
             ("operations: {read", "operations: {raed"),
-            ("{post: /init}", "{patch: /init}"),
+            ("{post: /init}", "{purge: /init}"),
         ] {
             let text = CURRENT.replace(from, to);
             assert!(

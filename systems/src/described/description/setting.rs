@@ -381,7 +381,7 @@ mod tests {
     #[test]
     fn a_numeric_setting_with_a_unit_takes_a_size_or_a_duration() {
         let text =
-            "{system: a, port: 1, server: {start: [a]}, operations: {read: {get: /}}, settings: {
+            "{system: a, port: 1, server: {start: [a]}, operations: {read: {get: /, value: text}}, settings: {
             election.ms: {default: 1.5s, from: 10, to: 5000, help: a},
             wal: {default: 1, from: 1, means: interval-bytes, help: a},
             items: {default: 1, from: 1, help: a},
@@ -406,7 +406,7 @@ mod tests {
     #[test]
     fn an_interval_has_the_scale_of_its_name_or_its_default() {
         let text =
-            "{system: a, port: 1, server: {start: [a]}, operations: {read: {get: /}}, settings: {
+            "{system: a, port: 1, server: {start: [a]}, operations: {read: {get: /, value: text}}, settings: {
             every.ms: {default: 2min, from: 100, means: interval-seconds, help: a},
             wal.mib: {default: 1GiB, from: 1, means: interval-bytes, help: a},
             timer: {default: 2m, means: interval-seconds, help: a},

@@ -10,7 +10,7 @@ use std::time::Duration;
 use testbed::loopback::Loopback;
 use testbed::{Environment, NodeId};
 
-const READ: &str = "operations: {read: {get: /}}";
+const READ: &str = "operations: {read: {get: /, value: text}}";
 
 fn describe(dir: &Path, fields: &str) -> Described {
     let file = dir.join("store.yaml");
@@ -96,7 +96,7 @@ fn a_placeholder_is_refused_only_where_it_has_no_value() {
             format!("system: a\nport: 80\nserver: {{start: [a], {lists}, {server}}}\n{rest}");
         Description::parse(&text, "a.yaml").map_err(|error| error.to_string())
     };
-    let operations = "operations: {read: {get: '/{run}/{addr:81}/{all}/{key}'}}\n\
+    let operations = "operations: {read: {get: '/{run}/{addr:81}/{all}/{key}', value: text}}\n\
                       local-reads: {read: {get: '/{run}/{key}', value: json}}\n\
                       maintenance: {repair: {command: [a, '{all}']}}";
     let server = "transfer: {get: '/{target}/{rest}'}, first-or-others: {join: {first: '', others: '{all}'}}";

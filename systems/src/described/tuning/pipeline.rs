@@ -12,6 +12,7 @@ mod zookeeper;
 use super::pool::{Pool, Shared};
 use super::{check_write_placeholder, write_resolver};
 use crate::Client;
+use crate::described::endpoint::{self, Endpoint, Stream};
 use crate::described::operations;
 use crate::described::response::{Conditions, ServerResponse};
 use crate::described::template::{Template, fill_all};
@@ -24,12 +25,9 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::io;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::io::{AsyncWriteExt, BufReader};
-use tokio::net::TcpStream;
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::io::{AsyncWriteExt, BufReader, ReadHalf, WriteHalf};
 use tokio::sync::{Notify, oneshot};
 use tokio::task::AbortHandle;
 
@@ -77,7 +75,7 @@ enum Incoming {
     Other,
 }
 
-type Input = BufReader<OwnedReadHalf>;
+type Input = BufReader<ReadHalf<Stream>>;
 
 impl Section {
     fn protocols(&self) -> impl Iterator<Item = (Protocol, &[Template])> {
@@ -112,7 +110,7 @@ impl Section {
     pub fn writer(
         &self,
         pool: &Arc<Pool<Connection>>,
-        server: SocketAddr,
+        server: Endpoint,
         refusals: &'static [Conditions],
     ) -> Option<Writer> {
         let (protocol, templates) = self.protocols().next()?;
@@ -152,7 +150,7 @@ struct State {
 
 impl Connection {
     /// Starts a session. Requests may follow the greeting at once, so this does not wait for the server.
-    fn open(protocol: Protocol, stream: TcpStream) -> Self {
+    fn open(protocol: Protocol, stream: Stream) -> Self {
         let (queue, inbox) = (Arc::new(Queue::default()), nats::new_inbox());
         queue.push(&match protocol {
             Protocol::Redis => Vec::new(),
@@ -198,8 +196,8 @@ impl Queue {
         self.has_output.notify_one();
     }
 
-    async fn run(self: Arc<Self>, protocol: Protocol, stream: TcpStream) {
-        let (input, output) = stream.into_split();
+    async fn run(self: Arc<Self>, protocol: Protocol, stream: Stream) {
+        let (input, output) = tokio::io::split(stream);
         let Err(error) = tokio::select! {
             failed = self.send(output) => failed,
             failed = self.receive(protocol, BufReader::with_capacity(READ_BUFFER_BYTES, input)) => failed,
@@ -209,12 +207,13 @@ impl Queue {
         state.waiting.clear();
     }
 
-    async fn send(&self, mut output: OwnedWriteHalf) -> io::Result<std::convert::Infallible> {
+    async fn send(&self, mut output: WriteHalf<Stream>) -> io::Result<std::convert::Infallible> {
         let mut bytes = Vec::new();
         loop {
             self.has_output.notified().await;
             std::mem::swap(&mut bytes, &mut self.state.lock().output);
             output.write_all(&bytes).await?;
+            output.flush().await?;
             bytes.clear();
         }
     }
@@ -295,25 +294,34 @@ pub(super) struct Writer {
     templates: Vec<Template>,
     refusals: &'static [Conditions],
     pool: Arc<Pool<Connection>>,
-    server: SocketAddr,
+    server: Endpoint,
     connection: Option<Arc<Shared<Connection>>>,
 }
 
 impl Writer {
     async fn send(&mut self, write: &Op, limit: Duration) -> Result<(), Failure> {
-        let unsupported = |why: String| Failure::definite(format!("unsupported: {why}"));
-        let words = fill_all(&self.templates, &write_resolver(write)).map_err(unsupported)?;
+        let words =
+            fill_all(&self.templates, &write_resolver(write)).map_err(Failure::unsupported)?;
         let value = operations::value(write, "value")
-            .ok_or_else(|| unsupported("a write of nil".into()))?;
+            .ok_or_else(|| Failure::unsupported("a write of nil"))?;
         let protocol = self.protocol;
         let shared = match self.connection.take() {
             Some(shared) => shared,
             None => {
-                self.pool
-                    .get(self.server, limit, |stream| {
-                        std::future::ready(Ok(Connection::open(protocol, stream)))
-                    })
-                    .await?
+                let open = async {
+                    let stream = match protocol {
+                        Protocol::Redis => {
+                            crate::described::redis::connect(&self.server, limit).await?
+                        }
+                        _ => {
+                            self.server
+                                .connect(endpoint::Protocol::Unnamed, limit)
+                                .await?
+                        }
+                    };
+                    Ok(Connection::open(protocol, stream))
+                };
+                self.pool.get(self.server.address, limit, open).await?
             }
         };
         let connection = &shared.connection;

@@ -1,12 +1,11 @@
 //! Lets all writers of a server share one connection, as those of a client library do.
 
-use crate::request::{Failure, connect};
+use crate::request::Failure;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
-use tokio::net::TcpStream;
 
 /// A connection that is closed when its last writer drops it.
 pub(super) struct Shared<C> {
@@ -33,12 +32,12 @@ impl<C> Shared<C> {
 }
 
 impl<C> Pool<C> {
-    /// Returns the connection to a server. If there is none, `open` starts the protocol on a new one.
-    pub async fn get<F: Future<Output = Result<C, Failure>>>(
+    /// Returns the connection to a server. If there is none, `open` is awaited for a new one.
+    pub async fn get(
         &self,
         server: SocketAddr,
         limit: Duration,
-        open: impl FnOnce(TcpStream) -> F,
+        open: impl Future<Output = Result<C, Failure>>,
     ) -> Result<Arc<Shared<C>>, Failure> {
         let slot = self.0.lock().entry(server).or_default().clone();
         let slot = tokio::time::timeout(limit, slot.lock()).await;
@@ -50,7 +49,7 @@ impl<C> Pool<C> {
             return Ok(shared);
         }
         let shared = Arc::new(Shared {
-            connection: open(connect(server, limit).await?).await?,
+            connection: open.await?,
             is_broken: AtomicBool::new(false),
         });
         *slot = Arc::downgrade(&shared);

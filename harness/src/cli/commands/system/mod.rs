@@ -38,6 +38,9 @@ pub struct Try {
     /// A setting of the system; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub settings: Vec<String>,
+    /// Environment: auto, netns or loopback [default: as for `test`]
+    #[arg(long)]
+    pub env: Option<String>,
     /// Server program, instead of the one in the description
     #[arg(long, value_name = "PATH")]
     pub binary: Option<PathBuf>,

@@ -4,6 +4,7 @@
 //! that has lost its majority. All servers are restarted, and the written data must still be there. The operator's
 //! `procedures` come last.
 
+mod gaps;
 mod procedures;
 mod rate;
 mod report;
@@ -12,7 +13,7 @@ mod storage;
 
 use super::{Try, scratch::Scratch};
 use crate::exit::{Failure, INVALID, Result, VALID};
-use crate::run::{servers, session};
+use crate::run::{prepare, servers, session};
 use crate::spec::TestSpec;
 use checker::store::Store;
 use checker::{Op, Outcome};
@@ -21,6 +22,7 @@ use report::Report;
 use script::{compare, on_unused_key, script, supported};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use systems::described::Description;
 use systems::registry::Options;
 use systems::{Client, System};
 use testbed::{Environment, NodeId};
@@ -62,11 +64,18 @@ pub fn run(args: &Try) -> Result<u8> {
     }
     let described = systems::registry::described(&args.system)?;
     let has_helpers = described.is_some_and(|described| !described.server.helpers.is_empty());
-    // Containers listen on all addresses, so each needs its own network.
-    let environment = match described.and_then(|described| described.image_name()) {
-        Some(_) => testbed::doctor::choose(Default::default())?.name,
-        None => "loopback".into(),
-    };
+    if let Some(env) = &args.env {
+        spec.env.clone_from(env);
+    }
+    let requested = prepare::requested_environment_kind(&spec)?;
+    if requested.is_remote() {
+        return Err(Failure::usage(
+            "`system try` runs its servers on this machine; pass --env auto, netns or loopback",
+        ));
+    }
+    let environment = testbed::doctor::choose(requested)
+        .map_err(Failure::usage)?
+        .name;
     if environment == "netns"
         && let testbed::netns::Entered::Done(code) = testbed::netns::enter()?
     {
@@ -79,6 +88,7 @@ pub fn run(args: &Try) -> Result<u8> {
         let directory = Scratch::new()?;
         let ops = supported(script(), |op| system.supports(op));
         let processes = Arc::new(nemesis::ProcessJournal::create(directory.path(), None)?);
+        let shares_network = environment == "loopback" && nodes > 1;
         let environment = testbed::open(&environment, nodes, directory.path()).await?;
         let mut trial = Trial {
             context: nemesis::Context {
@@ -91,6 +101,7 @@ pub fn run(args: &Try) -> Result<u8> {
             system,
             environment,
             ops,
+            described,
             may_be_in_memory: described.is_some_and(|described| described.maelstrom.is_some()),
             store: Store::default(),
             keys_in_doubt: Vec::new(),
@@ -101,6 +112,10 @@ pub fn run(args: &Try) -> Result<u8> {
                 untried: Vec::new(),
             },
         };
+        if shares_network {
+            let note = "the servers share one network (loopback), so each must listen only on its own `{addr}`";
+            trial.report.step("environment", note);
+        }
         let trial_result = tokio::select! {
             trial_result = trial.attempt(has_helpers, &spec) => Ok(trial_result),
             _ = hangup.recv() => Err(129),
@@ -156,6 +171,7 @@ struct Trial {
     environment: Arc<dyn Environment>,
     context: nemesis::Context,
     ops: Vec<Op>,
+    described: Option<&'static Description>,
     /// Whether the servers need not keep their state on disk, like the programs for Maelstrom.
     may_be_in_memory: bool,
     /// The reference store. It receives the same operations and gives the expected results.
@@ -196,7 +212,8 @@ impl Trial {
         for op in self.ops.clone() {
             let expected = self.store.apply(&op);
             let (outcome, lines) = client.trace(&op, self.deadline()).await;
-            let mismatch = compare(&op, &outcome, &expected);
+            let mismatch = compare(&op, &outcome, &expected)
+                .map(|mismatch| self.with_likely_cause(mismatch, &op, &outcome));
             if mismatch.is_some() && !op.is_read_only() {
                 self.keys_in_doubt.extend(op.key().cloned());
             }
@@ -205,6 +222,8 @@ impl Trial {
         self.read_from_others(&node).await?;
         // Some stores have no leader before their first request.
         self.try_status().await;
+        self.try_selectors().await;
+        let gaps = self.gaps().await;
         self.try_rate(&node, spec).await?;
         self.try_storage(&node, client.as_mut()).await;
         if count > 1 {
@@ -213,7 +232,9 @@ impl Trial {
         self.restart_and_read().await?;
         self.restore_from_bucket().await?;
         self.try_second_writer().await?;
-        self.try_procedures().await
+        self.try_procedures().await?;
+        self.report_gaps(&gaps);
+        Ok(())
     }
 
     /// Reads the last write from the other servers. They may refuse the read, but must not return a wrong value.

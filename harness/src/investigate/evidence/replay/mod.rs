@@ -80,6 +80,19 @@ fn description(case: &Case) -> Result<Value, String> {
     if ["image", "root"].iter().any(has) {
         return Err("the script cannot start container images".into());
     }
+    if store.has_shared_settings() || store.server.in_order.is_some() {
+        return Err(
+            "the script supports none of `tls`, `auth`, `headers`, `port-step` and `in-order`"
+                .into(),
+        );
+    }
+    let sections = ["server", "operations", "local-reads"];
+    if let Some(feature) = sections
+        .iter()
+        .find_map(|section| unsupported_feature(&description[section]))
+    {
+        return Err(format!("the script does not support `{feature}`"));
+    }
     let mut operations = description["operations"].as_object().into_iter().flatten();
     if operations.any(|(_, requests)| requests.is_array()) {
         return Err("the script sends only one request for each operation".into());
@@ -94,11 +107,48 @@ fn description(case: &Case) -> Result<Value, String> {
     Ok(description)
 }
 
+/// Returns a field, a placeholder, a selector or a filter in a part of a description that `replay.py` does not implement.
+fn unsupported_feature(part: &Value) -> Option<&'static str> {
+    const FIELDS: [&str; 6] = ["patch", "http", "grpc", "line", "form", "json"];
+    const IN_TEXT: [&str; 8] = [
+        "ordinal}",
+        "{peer.port}",
+        "{client",
+        "{seq",
+        "{target:",
+        "json.{",
+        "json.\"",
+        "|non-empty",
+    ];
+    const SELECTORS: [&str; 3] = ["word.", "header.", "message."];
+    let in_text = |text: &str| {
+        let selector = SELECTORS.into_iter().find(|start| text.starts_with(start));
+        selector.or(IN_TEXT.into_iter().find(|feature| text.contains(feature)))
+    };
+    match part {
+        Value::String(text) => in_text(text),
+        Value::Array(items) => items.iter().find_map(unsupported_feature),
+        Value::Object(fields) => fields.iter().find_map(|(name, field)| match name.as_str() {
+            // The keys of these are names and selectors, and not the fields of a request.
+            "body" | "ok" | "fail" | "is-leader" | "let" | "lists" | "files" | "helpers" => {
+                let keys = field.as_object().into_iter().flat_map(|map| map.keys());
+                let mut texts = keys.cloned().chain([field.to_string()]);
+                texts.find_map(|text| in_text(&text))
+            }
+            name => FIELDS
+                .into_iter()
+                .find(|known| *known == name)
+                .or_else(|| unsupported_feature(field)),
+        }),
+        _ => None,
+    }
+}
+
 /// Returns the requests and faults of the run, with their times.
 fn recorded(case: &Case) -> Result<Value, String> {
     let spec = &case.stored.spec;
     let servers = case.description.iter().map(|store| &store.server);
-    let mut steps = servers.flat_map(|server| server.ready.0.iter().chain(&server.bootstrap));
+    let mut steps = servers.flat_map(|server| server.ready.0.iter().chain(&server.bootstrap.0));
     if steps.any(|step| !step.command.is_empty() || !step.client.is_empty()) {
         return Err(CANNOT_START.into());
     }

@@ -89,6 +89,7 @@ def at(place, answer):
     place, *readings = map(str.strip, place.split("|"))
     if place.startswith("field."):
         line = re.search(rf"^\s*{re.escape(place[6:])}\s*[:=](.*)", answer.get("text") or "", re.M)
+        line = line or re.search(rf"^\s*{re.escape(place[6:])}[ \t](.*)", answer.get("text") or "", re.M)
         value = line and line[1].strip()
     else:
         value = walk(answer, place.split("."))

@@ -28,7 +28,7 @@ async fn write_two(section: &str, script: Vec<(&'static [u8], Vec<u8>)>) -> ([St
             value: checker::Value::Text(value.into()),
         };
         match section
-            .writer(&pool, server, refusals)
+            .writer(&pool, Endpoint::plain(server), refusals)
             .unwrap()
             .invoke(&op, TIMEOUT)
             .await
