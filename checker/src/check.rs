@@ -20,6 +20,8 @@ use std::time::Instant;
 ///
 /// A valid verdict also becomes unknown if it depends on ignoring a read that returned nil, unless the history was read with
 /// [`NilReads::Unknown`](crate::formats::NilReads::Unknown).
+///
+/// If the times of the file contradict the order of its lines ([`History::time_conflict`]), a verdict must hold in both orders.
 pub fn check_all(
     history: &History,
     checkers: &[Box<dyn Checker>],
@@ -28,6 +30,15 @@ pub fn check_all(
     let mut verdicts = check_each(history, checkers, budget);
     let check_again = |literal: &History| check_each(literal, checkers, budget);
     crate::nil_reads::confirm(history, &mut verdicts, check_again);
+    if let Some(conflict) = &history.time_conflict {
+        conflict.confirm(checkers, &mut verdicts, || {
+            // Unless the conflict is jitter, the lost lines may belong to any time.
+            if history.truncated && !conflict.is_jitter {
+                return Err("the end of the file is missing");
+            }
+            Ok(check_all(&conflict.sort(history), checkers, budget))
+        });
+    }
     verdicts
 }
 

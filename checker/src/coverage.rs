@@ -99,6 +99,7 @@ impl<'h> Unchecked<'h> {
                 .map(|(event, _)| event.clone())
                 .collect(),
             nemesis: history.nemesis.clone(),
+            time_conflict: None,
             ..*history
         }
     }

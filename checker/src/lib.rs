@@ -51,6 +51,7 @@ mod prefixes;
 mod recorder;
 mod registry;
 pub mod store;
+mod time_conflict;
 mod verdict;
 mod violation;
 

@@ -207,6 +207,11 @@ impl Store {
                 }
                 self.set(key, to.clone());
             }
+            Op::CasMismatch { key, from, .. } => {
+                if self.register(key) == *from {
+                    return Err(Reason::new(format!("cas-match: holds {from}")));
+                }
+            }
             Op::Delete { key } => self.set(key, Value::Nil),
             Op::Concat { key, suffix } => {
                 let whole = match self.register(key) {

@@ -177,6 +177,8 @@ fn with_events(history: &History, events: Vec<Event>) -> History {
         nemesis: history.nemesis.clone(),
         truncated: history.truncated,
         sessions_only: history.sessions_only,
+        untimed: history.untimed,
+        time_conflict: None,
     }
 }
 

@@ -213,6 +213,7 @@ fn stuck(
             header: part.header.clone(),
             events: part.events[..=*end].to_vec(),
             sessions_only: part.sessions_only,
+            untimed: part.untimed,
             ..History::default()
         };
         decide(&prefix) == Validity::Invalid

@@ -1,5 +1,6 @@
 //! The effects that operations produce and observe. Dependencies between operations are derived from them.
 
+use crate::findings::registers::written;
 use crate::history::Operation;
 use crate::{Key, Mop, MopResult, Op, Ret, Value};
 use std::collections::{BTreeSet, HashMap, HashSet};
@@ -13,6 +14,8 @@ static NIL: Value = Value::Nil;
 pub(super) enum Effect<'a> {
     /// A value was written to a register.
     Value(&'a Key, &'a Value),
+    /// A register was changed in any way.
+    Changed(&'a Key),
     /// An item was added to a queue or stack.
     Item(&'a Key, &'a Value),
     /// An item was removed from a queue or stack.
@@ -48,6 +51,17 @@ pub(super) fn produced_effects<'a>(
     objects: &Objects<'a>,
     into: &mut dyn FnMut(Effect<'a>),
 ) {
+    if !objects.with_mismatches.is_empty() {
+        let keys = match operation.op() {
+            Op::Concat { key, .. } => vec![key],
+            op => written(op).into_iter().map(|(key, _)| key).collect(),
+        };
+        for key in keys {
+            if objects.with_mismatches.contains(key) {
+                into(Effect::Changed(key));
+            }
+        }
+    }
     match operation.op() {
         Op::Write { key, value } | Op::Cas { key, to: value, .. } => {
             into(Effect::Value(key, value));
@@ -100,6 +114,9 @@ pub(super) fn observed_effects<'a>(
         (Op::Cas { key, from, .. }, _) if operation.failure().is_none() => {
             into(Effect::Value(key, from), Dependency::Possible);
             is_complete = objects.observe_text(key, from, into);
+        }
+        (Op::CasMismatch { key, .. }, Some(_)) => {
+            into(Effect::Changed(key), Dependency::IfPossible)
         }
         (Op::Read { key }, Some(Ret::Value(_))) if objects.counters.contains(key) => {
             into(Effect::Amount(key), Dependency::Possible);
@@ -178,6 +195,8 @@ pub(super) struct Objects<'a> {
     mixed: HashSet<&'a Key>,
     /// Queues and stacks to which nil is added as an item.
     with_nil_items: HashSet<&'a Key>,
+    /// Registers in which a cas found another value than it expected.
+    with_mismatches: HashSet<&'a Key>,
 }
 
 impl<'a> Objects<'a> {
@@ -192,6 +211,9 @@ impl<'a> Objects<'a> {
                 }
                 Op::Read { key } => {
                     read.insert(key);
+                }
+                Op::CasMismatch { key, .. } => {
+                    objects.with_mismatches.insert(key);
                 }
                 Op::Remove { key, value } => {
                     objects.removed.entry(key).or_default().insert(*value);

@@ -63,6 +63,7 @@ pub fn explain_all(
         if verdict.valid != Validity::Invalid {
             continue;
         }
+        let history = &*crate::time_conflict::explained(history, checker);
         let explained = catch_unwind(AssertUnwindSafe(|| {
             explain(history, checker, verdict, budget)
         }));

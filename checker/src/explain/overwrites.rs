@@ -69,6 +69,7 @@ impl<'a> Overwrites<'a> {
     fn intervals(&self, effect: &Effect<'a>) -> &[(usize, usize)] {
         let intervals = match effect {
             Effect::Value(key, _)
+            | Effect::Changed(key)
             | Effect::Suffix(key, _)
             | Effect::WholeString(key, _)
             | Effect::Appendable(key)

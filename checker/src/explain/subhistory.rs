@@ -67,6 +67,8 @@ pub(super) fn history_of<'o, 'h: 'o>(
         nemesis: Vec::new(),
         truncated: false,
         sessions_only: whole.sessions_only,
+        untimed: whole.untimed,
+        time_conflict: None,
     }
 }
 

@@ -8,6 +8,7 @@
 //! - A read or cas requires every write that it may have observed: those invoked before it completed, except those that
 //!   were definitely overwritten before it began. If all were overwritten, it requires one of them and the overwriting
 //!   operation, so that the explanation shows where the stale value came from.
+//! - A cas that found another value than it expected requires every such write, whatever its value.
 //! - A read of a list or set requires the adds of its elements, and for a set also the removals of missing elements. A
 //!   read of a string requires the writes of its parts, and the deletions that it may begin at. A read of a counter
 //!   requires every add invoked before it completed.

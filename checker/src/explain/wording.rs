@@ -38,6 +38,7 @@ pub fn action(operation: &Operation<'_>) -> String {
         (Op::Read { .. }, Some(Ret::Value(value))) => format!("read {value}"),
         (Op::Write { value, .. }, _) => format!("wrote {value}"),
         (Op::Cas { from, to, .. }, _) => format!("changed {from} to {to} by cas"),
+        (Op::CasMismatch { from, .. }, _) => format!("found another value than {from} by cas"),
         (Op::Append { value, .. }, _) => format!("appended {value}"),
         (Op::List { .. }, Some(Ret::List(items))) => format!("read {}", list(items)),
         (Op::Delete { .. }, _) => "deleted the value".to_owned(),
@@ -104,6 +105,7 @@ pub fn label(operation: &Operation<'_>) -> String {
     match operation.op() {
         Op::Write { value, .. } => format!("write {value}"),
         Op::Cas { from, to, .. } => format!("cas {from}→{to}"),
+        Op::CasMismatch { from, to, .. } => format!("cas {from}→{to}: mismatch"),
         Op::Append { value, .. } => format!("append {value}"),
         Op::Concat { suffix, .. } => format!("append {suffix:?}"),
         Op::Add { value, .. } => format!("add {value}"),

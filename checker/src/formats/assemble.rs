@@ -6,12 +6,14 @@
 
 use super::accounts::{self, Absence, MapRead};
 use super::datum::Datum;
-use super::expected::{Expected, Shape, initial_accounts};
+use super::expected::{Expected, Shape, initial_accounts, starts_empty};
 use super::line::{Actor, FINAL_FIELD, FieldError, Line, unknown_kind};
+use super::line_order::{LineOrder, Order};
 use super::locks::Owners;
 use super::operations::{self, Context, is_steps, keyed, needs_value};
 use super::pairs::{Family, Pairs};
-use super::reads::{NilPolicy, Shapes};
+use super::processes::ProcessNames;
+use super::reads::{NilPolicy, Shapes, replace_nil_by_empty_string};
 use super::times::Times;
 use super::{Format, ParsedHistory, ReadError, kafka};
 use crate::checks::convergent_counter::FINAL_READS;
@@ -27,13 +29,14 @@ use std::sync::mpsc::SyncSender;
 const UNTIMED_STEP_NS: u64 = 1_000_000;
 
 /// The first id for processes that replace crashed ones. It is above the ids that files normally use.
-const FIRST_SUCCESSOR_ID: u64 = 1_000_000;
+pub const FIRST_SUCCESSOR_ID: u64 = 1_000_000;
 
 pub struct Assembler {
     history: History,
     shapes: Shapes,
     /// Whether the caller specified a model, which takes precedence over the header's.
     has_model: bool,
+    model: String,
     pairs: Pairs,
     map_reads: Vec<MapRead>,
     /// The accounts to which the model gives an initial balance.
@@ -43,12 +46,14 @@ pub struct Assembler {
     /// and an event without a time inherits that of the previous event.
     exact: bool,
     clients: ByProcess<Client>,
+    names: ProcessNames,
     next_index: u64,
     /// The last explicit index in the file.
     index: Option<u64>,
     next_successor: u64,
     times: Times,
-    unread: Unread,
+    line_order: LineOrder,
+    pub unread: Unread,
     /// The indices of the invocations that the file marks as final reads.
     final_reads: Vec<u64>,
     pub outlet: Option<EventSink>,
@@ -60,11 +65,17 @@ pub struct Assembler {
 
 /// The destination for the events of a stream, which are sent as soon as they are final.
 pub struct EventSink {
-    pub parts: SyncSender<ParsedHistory>,
+    pub parts: SyncSender<Part>,
     /// Maximum number of bytes of events to buffer while waiting for a completion.
     pub memory: usize,
     pub format: Format,
     pub nil_reads: NilPolicy,
+}
+
+/// A history or a batch of its events, with what is known about the order of its lines.
+pub struct Part {
+    pub parsed: ParsedHistory,
+    pub order: Order,
 }
 
 /// Approximate number of events in each batch of a stream.
@@ -104,16 +115,20 @@ impl Assembler {
             history: History::default(),
             shapes: Shapes::default(),
             has_model: model.is_some(),
+            model: String::new(),
             pairs: Pairs::default(),
             map_reads: Vec::new(),
             initial_accounts: Vec::new(),
             owners: Owners::default(),
             exact: format == Format::Jsonl,
             clients: ByProcess::default(),
+            names: ProcessNames::default(),
             next_index: 0,
             index: None,
             next_successor: FIRST_SUCCESSOR_ID,
             times: Times::new(format == Format::PorcupineLog),
+            // One logger has written all lines of a Jepsen log, in the order of the events.
+            line_order: LineOrder::new(format == Format::PorcupineLog),
             unread: Unread::default(),
             final_reads: Vec::new(),
             outlet: None,
@@ -127,6 +142,22 @@ impl Assembler {
     fn set_model(&mut self, model: &str) {
         self.shapes.expected = Expected::new(model).shape;
         self.initial_accounts = initial_accounts(model);
+        model.clone_into(&mut self.model);
+    }
+
+    /// Returns the model of the caller or of the header. It is empty if there is none.
+    pub fn model(&self) -> &str {
+        &self.model
+    }
+
+    /// Forgets the times of the events so far, which must all be those of the nemesis.
+    pub fn restart_clock(&mut self) {
+        self.times = Times::new(false);
+    }
+
+    /// Returns what the lines show about their order. A conflict lists only the events since the last batch.
+    pub fn order(&mut self) -> Order {
+        self.line_order.report()
     }
 
     /// Returns the history, and warnings about anything that was ignored or guessed.
@@ -148,6 +179,7 @@ impl Assembler {
             notes.extend(self.owners.settle(&mut self.history));
         }
         notes.extend(self.times.note());
+        notes.extend(self.names.note());
         mark_final_reads(
             &mut self.history,
             self.final_reads,
@@ -174,6 +206,12 @@ impl Assembler {
     /// Returns whether no event has been added yet.
     pub fn is_empty(&self) -> bool {
         self.next_index == 0
+    }
+
+    /// Returns whether some client has invoked an operation.
+    #[inline]
+    pub fn has_operations(&self) -> bool {
+        self.next_position() > 0
     }
 
     pub fn header(
@@ -211,18 +249,14 @@ impl Assembler {
         }
         self.index = line.index.or(self.index);
         let step = if self.exact { 0 } else { UNTIMED_STEP_NS };
-        self.times
-            .take(line, number, step)
+        let client = self.client(line);
+        let time = self
+            .times
+            .take(line, client, number, step)
             .map_err(|error| FieldError::new("time", error.to_string()))?;
         self.unread.fields(&line.unknown, number);
         self.next_index = index;
-        let Actor::Process(process) = line.who else {
-            // Do not mistake a client's results for nemesis events.
-            if line.who == Actor::Named && line.kind == "ok" && operations::name(line.f).is_ok() {
-                let problem =
-                    "this is a client's operation, but its process has a name; expected a number";
-                return Err(FieldError::new("process", problem));
-            }
+        let Some(process) = client else {
             self.next_index += 1;
             self.history.nemesis.push(NemesisEvent {
                 index,
@@ -239,6 +273,8 @@ impl Assembler {
             });
             return Ok(());
         };
+        self.history.untimed |= line.time.is_none();
+        self.line_order.take(line, process, time, index, number);
         let f = match operations::name(line.f) {
             Err(_) if kafka::is_control(line.f) => {
                 self.control(ProcessId(process), line);
@@ -253,16 +289,59 @@ impl Assembler {
             }
             self.unread.without_value(number);
         }
-        match line.kind {
+        if line.is_mismatch && !(line.kind == "fail" && matches!(f, "cas" | "insert")) {
+            let problem = "only the fail event of a cas can be a mismatch";
+            return Err(FieldError::new("mismatch", problem));
+        }
+        // Shakedown's own clients report mismatches as plain failures.
+        if let Some(error) = line.error
+            && line.kind == "fail"
+            && f == "cas"
+            && !line.is_mismatch
+            && line.index.is_none()
+            && self.history.header.is_none()
+        {
+            self.unread
+                .failed_cas(error.word().unwrap_or_default(), number);
+        }
+        let taken = match line.kind {
             "invoke" => self.invoke(ProcessId(process), f, line),
             "ok" | "fail" | "info" => self.complete(ProcessId(process), f, line),
             other => Err(unknown_kind(other)),
-        }?;
+        };
+        if let Err(mut error) = taken {
+            if let Some(remark) = self.names.describe(process) {
+                error.problem += &format!(" ({remark})");
+            }
+            return Err(error);
+        }
         if (self.sent + self.is_open.len()).is_multiple_of(BATCH_SIZE) {
             self.send_batch()
         } else {
             Ok(())
         }
+    }
+
+    /// Returns the number of the client that an event belongs to, or `None` for the nemesis.
+    #[inline(always)]
+    fn client(&mut self, line: &Line<'_>) -> Option<u64> {
+        match line.who {
+            Actor::Process(number) if !self.names.has_taken(number) => Some(number),
+            Actor::Process(number) => Some(self.named_client(&number.to_string())),
+            Actor::Nemesis => None,
+            Actor::Named(name) => self.is_client(name, line).then(|| self.named_client(name)),
+        }
+    }
+
+    /// Returns whether a name is that of a client. Jepsen's tests may have several nemeses, with any names.
+    fn is_client(&self, name: &str, line: &Line<'_>) -> bool {
+        let may_be_operation = || self.exact || operations::resembles_name(line.f);
+        self.names.contains(name) || (line.kind != "info" && may_be_operation())
+    }
+
+    fn named_client(&mut self, name: &str) -> u64 {
+        let is_used = |number| self.clients.get(ProcessId(number)).is_some();
+        self.names.number(name, is_used)
     }
 
     /// Skips an event that only controls the test client. After a crash, the process counts as a new client.
@@ -299,16 +378,23 @@ impl Assembler {
             events: std::mem::replace(events, rest),
             header: self.history.header.clone(),
             nemesis: std::mem::take(&mut self.history.nemesis),
+            time_conflict: None,
             ..self.history
         };
         self.is_open.drain(..count);
         self.sent += count;
         outlet.nil_reads.apply(&mut history);
-        let part = ParsedHistory {
-            history,
-            format: outlet.format,
-            cut: false,
-            notes: Vec::new(),
+        if starts_empty(&self.model) {
+            replace_nil_by_empty_string(&mut history);
+        }
+        let part = Part {
+            parsed: ParsedHistory {
+                history,
+                format: outlet.format,
+                cut: false,
+                notes: Vec::new(),
+            },
+            order: self.line_order.report(),
         };
         outlet
             .parts
@@ -511,6 +597,11 @@ impl Assembler {
             self.observed_without_key(f);
         }
         let (op, phase) = match line.kind {
+            "fail" if line.is_mismatch => {
+                let op = into_mismatch(op);
+                self.history.events[open.event - self.sent].op = op.clone();
+                (op, Phase::Ok(Ret::Done))
+            }
             "fail" => (op, Phase::Fail(reason())),
             _ if f == "drain" => {
                 return self.expand_drain(name, open, independent_key.is_some(), line.kind, value);
@@ -523,7 +614,7 @@ impl Assembler {
             _ => self.apply_result(process, open, independent_key.as_ref(), op, value)?,
         };
         if independent_key.is_some() {
-            self.complete_pair(open, &phase, value);
+            self.complete_pair(open, line, value);
         }
         self.push(name, phase, op);
         Ok(())
@@ -544,12 +635,12 @@ impl Assembler {
 
     /// Records the alternative interpretation of the next event, a completion, if the `[a b]` of its invocation may be
     /// a single value rather than `[key value]`.
-    fn complete_pair(&mut self, open: PendingInvocation, phase: &Phase, value: Datum<'_>) {
+    fn complete_pair(&mut self, open: PendingInvocation, line: &Line<'_>, value: Datum<'_>) {
         let Some(family) = Family::from_writer(open.f) else {
             return;
         };
-        let completed = match phase {
-            Phase::Ok(_) if self.pairs.is_ambiguous(family) && value.exactly::<2>().is_some() => {
+        let completed = match line.kind {
+            "ok" if self.pairs.is_ambiguous(family) && value.exactly::<2>().is_some() => {
                 self.operation(open.f, SINGLE_KEY, value, None).ok()
             }
             _ => None,
@@ -558,6 +649,9 @@ impl Assembler {
         if let Some(invoked) = self.pairs.get_mut(family, open.event) {
             if let Some(completed) = completed {
                 *invoked = completed;
+            }
+            if line.is_mismatch {
+                *invoked = into_mismatch(invoked.clone());
             }
             let op = invoked.clone();
             self.pairs.add(family, position, op);
@@ -709,6 +803,14 @@ fn mark_final_reads(history: &mut History, mut reads: Vec<u64>, index: u64, time
             f: FINAL_READS.to_owned(),
             value: reads.into(),
         });
+    }
+}
+
+/// Returns a cas as one that found another value than it expected.
+fn into_mismatch(op: Op) -> Op {
+    match op {
+        Op::Cas { key, from, to } => Op::CasMismatch { key, from, to },
+        op => op,
     }
 }
 

@@ -238,6 +238,26 @@ impl<'t> Datum<'t> {
             .filter_map(Datum::word)
     }
 
+    /// Returns the fields of a map, each with its name.
+    pub fn entries(self) -> impl Iterator<Item = (&'t str, Datum<'t>)> {
+        let mut tokens = match self {
+            Datum::Map(tokens) => Some(tokens),
+            _ => None,
+        };
+        let pairs = std::iter::from_fn(move || {
+            let tokens = tokens.as_mut()?;
+            Some((tokens.next()?, tokens.next()?))
+        });
+        pairs.filter_map(|(name, value)| Some((name.word()?, value)))
+    }
+
+    pub fn boolean(self) -> Option<bool> {
+        match self {
+            Datum::Word(word) | Datum::Other(word) => word.parse().ok(),
+            _ => None,
+        }
+    }
+
     fn field(self, name: &str) -> Option<(Datum<'t>, Datum<'t>)> {
         let Datum::Map(mut tokens) = self else {
             return None;
@@ -288,6 +308,16 @@ impl<'t> Datum<'t> {
             }
         }
         f.write_str(close)
+    }
+
+    /// Prints the value so that a tape of this notation can scan it again.
+    pub fn to_text(self, notation: Notation) -> String {
+        let mut text = String::new();
+        // The strings of JSON are valid in EDN too.
+        let as_json = notation == Notation::Json || matches!(self, Datum::Text(_));
+        self.write(&mut text, as_json)
+            .expect("writing to a string cannot fail");
+        text
     }
 
     pub fn to_json(self) -> serde_json::Value {

@@ -1,5 +1,7 @@
 //! Checks files without building their [`History`]: events are streamed, and session formats use a compact table.
 
+use super::assemble::Part;
+use super::stream_prefix::StreamPrefix;
 use super::{Format, Options, ReadError, read_in_parts, sessions, sessions_note};
 use crate::history::elements;
 use crate::nil_reads::{self, LateNilReads};
@@ -12,7 +14,8 @@ use crate::{
 use std::collections::BTreeMap;
 use std::io::{BufRead, Read};
 use std::path::Path;
-use std::sync::mpsc;
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
+use std::time::{Duration, Instant};
 use text::input::{self, Text};
 
 /// The verdicts for a file, and how the file was interpreted.
@@ -103,6 +106,9 @@ pub fn check_sessions(
 /// Maximum number of batches that the reader may be ahead of the checkers.
 const MAX_QUEUED_BATCHES: usize = 64;
 
+/// Maximum time to go on reading after a violation, if later lines may record earlier events.
+const MAX_LOOK_AHEAD: Duration = Duration::from_secs(1);
+
 /// Checks events while another thread parses them, until the input ends or the verdict is final.
 ///
 /// If `model` is `None`, it is taken from the header. `progress` is called with the number of events checked so far.
@@ -138,7 +144,12 @@ pub fn check_stream(
         verdicts: BTreeMap::new(),
     };
     let mut is_final = false;
-    for part in parts {
+    let mut prefix = StreamPrefix::new(budget);
+    for Part {
+        parsed: part,
+        order,
+    } in &parts
+    {
         let History {
             header,
             events,
@@ -165,6 +176,7 @@ pub fn check_stream(
                 .iter()
                 .for_each(|event| stream.observe_nil_read(event));
         }
+        prefix.add(events, order);
         progress(checked.events);
         is_final = stream.first_unchecked.is_some()
             || stream
@@ -175,16 +187,43 @@ pub fn check_stream(
             break;
         }
     }
-    if !is_final {
+    let has_ended = !is_final || look_ahead(&parts, &mut prefix, &mut checked);
+    if has_ended {
         reader
             .join()
             .unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
     }
-    if let Some(stream) = stream {
+    if let Some(mut stream) = stream {
         checked.model.clone_from(&stream.model);
+        let checkers = std::mem::take(&mut stream.checkers);
         checked.verdicts = stream.finish(is_final);
+        let is_complete = has_ended && !checked.truncated;
+        prefix.confirm(&checkers, &mut checked.verdicts, is_complete, budget);
     }
     Ok(checked)
+}
+
+/// Adds the batches after a violation to `prefix` while it wants them, and returns whether the input has ended.
+fn look_ahead(
+    parts: &Receiver<Part>,
+    prefix: &mut StreamPrefix,
+    checked: &mut FileVerdicts,
+) -> bool {
+    let deadline = Instant::now() + MAX_LOOK_AHEAD;
+    while prefix.wants_more() {
+        let Some(time_left) = deadline.checked_duration_since(Instant::now()) else {
+            break;
+        };
+        match parts.recv_timeout(time_left) {
+            Ok(Part { parsed, order }) => {
+                (checked.truncated, checked.notes) = (parsed.history.truncated, parsed.notes);
+                prefix.add(parsed.history.events, order);
+            }
+            Err(RecvTimeoutError::Disconnected) => return true,
+            Err(RecvTimeoutError::Timeout) => break,
+        }
+    }
+    false
 }
 
 struct Stream {

@@ -1,22 +1,32 @@
 //! Reads histories whose events are JSON or EDN maps: the native format, Jepsen's, and Porcupine's key-value format.
 //!
 //! JSON files usually have one event per line. Otherwise, and always in EDN, events are delimited by matching brackets.
+//! If the first operation has the time of its call, the file has [one record for each operation](super::records) instead.
 
 use super::assemble::Assembler;
 use super::datum::{Datum, Notation, Tape};
-use super::line::{FieldError, Fields, Line, header};
+use super::line::{Actor, FieldError, Fields, Line, header};
+use super::markers::{is_comment, is_marker};
+use super::records::{Records, is_record};
 use super::source::{Next, ReadError, Source};
 use std::io::BufRead;
 
-/// Reads all events, and returns whether the input ended in the middle of one.
+/// Passes all events to `assembler`, or collects all records, and returns whether the input ended in the middle of one.
 pub fn read(
     input: impl BufRead,
     file: &str,
     notation: Notation,
     empty_is_nil: bool,
     assembler: &mut Assembler,
+    records: &mut Records,
 ) -> Result<bool, ReadError> {
-    let truncated = read_events(Source::new(input, file), notation, empty_is_nil, assembler)?;
+    let truncated = read_events(
+        Source::new(input, file),
+        notation,
+        empty_is_nil,
+        assembler,
+        records,
+    )?;
     assembler.in_order(file)?;
     Ok(truncated)
 }
@@ -26,6 +36,7 @@ fn read_events(
     notation: Notation,
     empty_is_nil: bool,
     assembler: &mut Assembler,
+    records: &mut Records,
 ) -> Result<bool, ReadError> {
     let mut tape = Tape::new(notation);
     let mut one_per_line = notation == Notation::Json && !source.begins_with_a_list();
@@ -51,11 +62,16 @@ fn read_events(
         }
         tape.clear();
         let mut fields = Fields::default();
-        let outcome = if notation == Notation::Json && tape.fields(text, &mut fields).is_some() {
-            match Line::new(&fields, Vec::new()) {
-                Ok(ref line) => assembler.take(line, source.line()),
-                Err(field_error) => Err(field_error),
-            }
+        let has_records = records.last_line().is_some();
+        let outcome = if notation == Notation::Json
+            && !has_records
+            && tape.fields(text, &mut fields).is_some()
+            && let Ok(ref line) = Line::new(&fields, Vec::new())
+        {
+            assembler.take(line, source.line())
+        } else if one_per_line && is_comment(text) {
+            assembler.unread.skip(source.line());
+            continue;
         } else {
             tape.clear();
             if let Err(syntax_error) = tape.scan(text) {
@@ -65,7 +81,8 @@ fn read_events(
                     return Ok(true);
                 }
                 let starts_with_brace = text.trim_ascii_start().starts_with('{');
-                if one_per_line && assembler.is_empty() && spans_lines && starts_with_brace {
+                let is_first = assembler.is_empty() && !has_records;
+                if one_per_line && is_first && spans_lines && starts_with_brace {
                     one_per_line = false;
                     source.expect_events(notation);
                     continue;
@@ -76,7 +93,11 @@ fn read_events(
             let Some(event) = tape.values().next() else {
                 continue;
             };
-            record_event(event, source.line(), empty_is_nil, assembler)
+            if has_records || (!assembler.has_operations() && is_record(event)) {
+                records.add(event, source.position(), assembler)
+            } else {
+                record_event(event, source.line(), empty_is_nil, assembler)
+            }
         };
         if let Err(field_error) = outcome {
             tape.clear();
@@ -93,17 +114,25 @@ fn record_event(
     empty_is_nil: bool,
     assembler: &mut Assembler,
 ) -> Result<(), FieldError> {
-    let mut line = match Line::from_datum(event) {
-        Ok(line) => line,
-        Err(field_error) if event.is_json() => match header(event) {
-            Some(header) => {
-                let (header, unknown) = header?;
-                return assembler.header(header, &unknown, line_number);
-            }
-            None => return Err(field_error),
-        },
-        Err(field_error) => return Err(field_error),
+    let line = Line::from_datum(event);
+    if line.is_err()
+        && event.is_json()
+        && let Some(header) = header(event)
+    {
+        let (header, unknown) = header?;
+        return assembler.header(header, &unknown, line_number);
+    }
+    let may_be_marker = match &line {
+        Ok(line) => {
+            matches!(line.f, Datum::Nil) && line.value.is_none() && line.who != Actor::Nemesis
+        }
+        Err(_) => true,
     };
+    if may_be_marker && is_marker(event) {
+        assembler.unread.skip(line_number);
+        return Ok(());
+    }
+    let mut line = line?;
     if empty_is_nil && matches!(line.value, Some(Datum::Text(""))) {
         line.value = Some(Datum::Nil);
     }

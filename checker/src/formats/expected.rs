@@ -3,10 +3,10 @@
 //! Jepsen uses `read` for registers, sets, lists and banks alike. The results usually distinguish them, but not if the
 //! server responds incorrectly or always returns nil. The model decides those cases.
 
-use crate::Key;
 use crate::model::catalogue;
 pub(super) use crate::registry::ReadShape as Shape;
 use crate::registry::{self, Reads};
+use crate::{Key, Value};
 use std::collections::BTreeMap;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,6 +64,20 @@ pub fn initial_accounts(model: &str) -> Vec<Key> {
     });
     let balances = arguments.filter_map(|text| catalogue::initial_values(Some(text)));
     balances.flat_map(BTreeMap::into_keys).collect()
+}
+
+/// Returns whether the keys of `model` begin as the empty string, as in `key-value=""`.
+pub fn starts_empty(model: &str) -> bool {
+    model.split('+').any(|part| {
+        // The model may be inside another one, as in `sequential:key-value=""`.
+        let Some((name, argument)) = part.rsplit_once('=') else {
+            return false;
+        };
+        let is_single_value = ["key-value", "register"]
+            .iter()
+            .any(|end| name.trim_end().ends_with(end));
+        is_single_value && catalogue::value(argument.trim()) == Value::from("")
+    })
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! The fields of a raw event, independent of its notation.
 
 use super::datum::Datum;
+use super::operations;
 use crate::checks::kafka::request::{REBALANCE_FIELD, REWIND_FIELD};
 use crate::history::Header;
 use crate::history::jsonl::VERSION;
@@ -19,7 +20,7 @@ pub type Fields<'t> = [Option<Datum<'t>>; FIELDS.len()];
 pub struct Line<'t> {
     pub index: Option<u64>,
     pub time: Option<u64>,
-    pub who: Actor,
+    pub who: Actor<'t>,
     /// The event's type: `invoke`, `ok`, `fail` or `info` for a client.
     pub kind: &'t str,
     /// The operation's name. Nil means a transaction.
@@ -27,6 +28,8 @@ pub struct Line<'t> {
     pub key: Option<Datum<'t>>,
     pub value: Option<Datum<'t>>,
     pub error: Option<Datum<'t>>,
+    /// Whether the event says that a cas compared and found another value.
+    pub is_mismatch: bool,
     /// The names of unrecognized fields.
     pub unknown: Vec<&'t str>,
     /// The whole event, for the fields that only some workloads have.
@@ -47,19 +50,33 @@ const WORKLOAD_FIELDS: [&str; 6] = [
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Actor {
+pub enum Actor<'t> {
     Process(u64),
     Nemesis,
-    /// A process with any other name. Its events are treated as nemesis events.
-    Named,
+    /// A process with any other name. It is a client if it invokes operations, and otherwise part of the nemesis.
+    Named(&'t str),
 }
 
-impl Actor {
-    pub fn from_name(name: &str) -> Self {
-        if name.contains("nemesis") {
+impl<'t> Actor<'t> {
+    pub fn from_name(name: &'t str) -> Self {
+        let is_nemesis = |word: &[u8]| word.eq_ignore_ascii_case(b"nemesis");
+        if name.as_bytes().windows("nemesis".len()).any(is_nemesis) {
             Actor::Nemesis
         } else {
-            Actor::Named
+            Actor::Named(name.strip_prefix(':').unwrap_or(name))
+        }
+    }
+
+    #[inline(always)]
+    pub fn from_datum(process: Datum<'t>) -> Result<Self, FieldError> {
+        match (as_u64(process), process) {
+            (Some(number), _) => Ok(Actor::Process(number)),
+            (None, Datum::Word(name) | Datum::Text(name)) => Ok(Actor::from_name(name)),
+            _ => Err(FieldError::expected(
+                "process",
+                "a non-negative integer or a name",
+                process,
+            )),
         }
     }
 }
@@ -114,11 +131,14 @@ impl<'t> Line<'t> {
         let mut fields = [None; FIELDS.len()];
         let mut unknown = Vec::new();
         let mut next = 0;
+        let mut mismatch = None;
         while let (Some(name), Some(value)) = (parts.next(), parts.next()) {
             let Some(name) = name.word() else { continue };
             let mut candidates = (next..FIELDS.len()).chain(0..next);
             let Some(at) = candidates.find(|at| FIELDS[*at] == name) else {
-                if !WORKLOAD_FIELDS.contains(&name) {
+                if name == "mismatch" {
+                    mismatch = Some(value);
+                } else if !WORKLOAD_FIELDS.contains(&name) {
                     unknown.push(name);
                 }
                 continue;
@@ -145,6 +165,7 @@ impl<'t> Line<'t> {
         }
         let mut line = Self::new(&fields, unknown)?;
         line.event = Some(event);
+        line.is_mismatch = mismatch.map_or(Ok(false), is_mismatch)?;
         Ok(line)
     }
 
@@ -155,8 +176,7 @@ impl<'t> Line<'t> {
 
     /// Returns whether a field that is not one of [`FIELDS`] is `true`.
     pub fn is_set(&self, field: &str) -> bool {
-        let value = self.other(field);
-        matches!(value, Some(Datum::Word("true") | Datum::Other("true")))
+        self.other(field).and_then(Datum::boolean) == Some(true)
     }
 
     /// Builds an event from the values of [`FIELDS`] and the names of the unknown fields.
@@ -165,26 +185,16 @@ impl<'t> Line<'t> {
         let [index, time, process, kind, f, key, value, error] = *fields;
         let non_nil = |field: Option<Datum<'t>>| field.filter(|value| !matches!(value, Datum::Nil));
         let missing = |field| FieldError::missing(field, &unknown);
-        let who = match non_nil(process).ok_or_else(|| missing("process"))? {
-            Datum::Text("nemesis") => Actor::Nemesis,
-            process => match (as_u64(process), process) {
-                (Some(number), _) => Actor::Process(number),
-                (None, Datum::Word(name)) => Actor::from_name(name),
-                _ => {
-                    let what = "a number or \"nemesis\"";
-                    return Err(FieldError::expected("process", what, process));
-                }
-            },
-        };
+        let who = Actor::from_datum(non_nil(process).ok_or_else(|| missing("process"))?)?;
         let kind = match non_nil(kind) {
-            None if !matches!(who, Actor::Process(_)) => Datum::Word("info"),
+            None if is_fault(who, f) => Datum::Word("info"),
             kind => kind.ok_or_else(|| missing("type"))?,
         };
         let kind = kind.word().ok_or_else(|| unknown_kind(&kind.to_string()))?;
         let f = non_nil(f);
         let is_list = matches!(value, Some(Datum::List(_)));
         // An event without `f` is a transaction, unless the name seems to be in a misspelled field.
-        if f.is_none() && matches!(who, Actor::Process(_)) {
+        if f.is_none() && who != Actor::Nemesis {
             let needs_name = matches!(kind, "invoke" | "ok");
             if unknown_fields::likely_match("f", &unknown).is_some() || (needs_name && !is_list) {
                 return Err(missing("f"));
@@ -199,9 +209,28 @@ impl<'t> Line<'t> {
             key: non_nil(key),
             value,
             error: non_nil(error),
+            is_mismatch: false,
             unknown,
             event: None,
         })
+    }
+}
+
+/// Returns whether an event without a type is one of the nemesis.
+fn is_fault(who: Actor<'_>, f: Option<Datum<'_>>) -> bool {
+    match who {
+        Actor::Process(_) => false,
+        Actor::Nemesis => true,
+        Actor::Named(_) => f.is_some_and(|f| !operations::resembles_name(f)),
+    }
+}
+
+/// Parses the field `mismatch`.
+pub fn is_mismatch(value: Datum<'_>) -> Result<bool, FieldError> {
+    match value {
+        Datum::Nil => Ok(false),
+        _ => (value.boolean())
+            .ok_or_else(|| FieldError::expected("mismatch", "true or false", value)),
     }
 }
 

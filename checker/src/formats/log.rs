@@ -221,6 +221,7 @@ fn line<'t>(
         key: None,
         value: Some(value),
         error,
+        is_mismatch: false,
         unknown: Vec::new(),
         event: None,
     }))

@@ -10,17 +10,21 @@
 //! | `operations` | interprets `f` and `value` |
 //! | `kafka` | does the same for Jepsen's `kafka` workload |
 //! | `assemble` | pairs invocations with completions |
+//! | `markers` | recognizes the lines that are no operations |
+//! | `processes` | numbers the processes that have names |
 //! | `times` | validates that the lines are in chronological order |
+//! | `line_order` | finds the times that contradict the order of the lines |
 //! | `expected` | lists what each model expects a `read` to return |
 //! | `reads` | decides which objects are registers, and which are lists or sets |
 //! | `pairs` | decides whether `[0 1]` is a key with a value, or a value |
 //! | `accounts`, `locks` | handle bank reads, and lock results that are maps |
-//! | `direct` | checks a file without building its history |
+//! | `direct`, `stream_prefix` | check a file without building its history |
+//! | `records` | reads operations that have the times of their call and return, as in Porcupine |
 //! | `events`, `log`, `sessions` | read the three families of formats: event maps, Jepsen logs, session transactions |
 //!
 //! An invalid line is an error with a line and column. A file that ends in the middle of an event is read up to that
 //! point, and [`History::truncated`] is set. Recursion depth is bounded, and no parser buffers more than one event in
-//! addition to the history.
+//! addition to the history, except that records must be sorted.
 
 mod accounts;
 mod assemble;
@@ -30,13 +34,18 @@ mod events;
 mod expected;
 mod kafka;
 mod line;
+mod line_order;
 mod locks;
 mod log;
+mod markers;
 mod operations;
 mod pairs;
+mod processes;
 mod reads;
+mod records;
 pub(crate) mod sessions;
 mod source;
+mod stream_prefix;
 mod times;
 
 #[cfg(test)]
@@ -45,13 +54,15 @@ mod tests;
 use crate::history::{Header, jsonl};
 use crate::names::named;
 use crate::{History, Op, Ret};
-use assemble::{Assembler, EventSink};
+use assemble::{Assembler, EventSink, Part};
 use datum::{Datum, Notation, Tape};
 pub use direct::{FileVerdicts, StreamError, check_sessions, check_stream};
-use expected::{Expected, Shape};
+use expected::{Expected, Shape, starts_empty};
 use line::FieldError;
+use line_order::Order;
 use operations::Context;
-use reads::{NilPolicy, Shapes};
+use reads::{NilPolicy, Shapes, replace_nil_by_empty_string};
+use records::Records;
 pub use source::{LINE_BYTES_MAX, ReadError};
 use std::io::{self, BufRead, Read};
 use std::path::Path;
@@ -161,7 +172,11 @@ pub fn read_for_model(
     options: Options,
     model: Option<&str>,
 ) -> Result<ParsedHistory, ReadError> {
-    read_into(input, file, options, model, None)
+    let Part { mut parsed, order } = read_into(input, file, options, model, None)?;
+    if let Order::Conflict(conflict) = order {
+        parsed.history.time_conflict = Some(conflict);
+    }
+    Ok(parsed)
 }
 
 /// Sends a history in batches, buffering at most `memory` bytes. The last batch carries the warnings.
@@ -171,7 +186,7 @@ fn read_in_parts(
     options: Options,
     model: Option<&str>,
     memory: usize,
-    parts: SyncSender<ParsedHistory>,
+    parts: SyncSender<Part>,
 ) -> Result<(), ReadError> {
     let last = read_into(input, file, options, model, Some((parts.clone(), memory)))?;
     // The receiver is gone if it already has a verdict.
@@ -184,8 +199,8 @@ fn read_into(
     file: &str,
     options: Options,
     model: Option<&str>,
-    parts: Option<(SyncSender<ParsedHistory>, usize)>,
-) -> Result<ParsedHistory, ReadError> {
+    parts: Option<(SyncSender<Part>, usize)>,
+) -> Result<Part, ReadError> {
     let io_error = |source: io::Error| ReadError::Io {
         file: file.to_owned(),
         source,
@@ -210,29 +225,47 @@ fn read_into(
         format,
         nil_reads,
     });
-    let mut events = |notation| {
-        let empty_is_nil = format == Format::PorcupineKv;
-        events::read(&mut text, file, notation, empty_is_nil, &mut assembler)
+    let notation = match format {
+        Format::Jsonl => Notation::Json,
+        _ => Notation::Edn,
     };
-    let (mut history, parser_notes) = match format {
-        Format::Jsonl => {
-            let truncated = events(Notation::Json)?;
-            assembler.finish(truncated)
-        }
-        Format::JepsenEdn | Format::PorcupineKv => {
-            let truncated = events(Notation::Edn)?;
-            assembler.finish(truncated)
+    let mut records = Records::new(notation);
+    let mut parser_notes = Vec::new();
+    let mut session_history = None;
+    let mut truncated = false;
+    match format {
+        Format::Jsonl | Format::JepsenEdn | Format::PorcupineKv => {
+            let empty_is_nil = format == Format::PorcupineKv;
+            truncated = events::read(
+                &mut text,
+                file,
+                notation,
+                empty_is_nil,
+                &mut assembler,
+                &mut records,
+            )?;
         }
         Format::PorcupineLog => {
-            let (truncated, note) = log::read(&mut text, file, &mut assembler)?;
+            let note;
+            (truncated, note) = log::read(&mut text, file, &mut assembler)?;
             assembler.in_order(file)?;
-            let (history, mut notes) = assembler.finish(truncated);
-            notes.extend(note);
-            (history, notes)
+            parser_notes.extend(note);
         }
-        Format::Plume => (sessions::plume(&mut text, file)?.history(), Vec::new()),
-        Format::Awdit => (sessions::awdit(&mut text, file)?.history(), Vec::new()),
-    };
+        Format::Plume => session_history = Some(sessions::plume(&mut text, file)?.history()),
+        Format::Awdit => session_history = Some(sessions::awdit(&mut text, file)?.history()),
+    }
+    let reached_limit = text.limit() == 0;
+    let cut = reached_limit && !text.into_inner().fill_buf().map_err(io_error)?.is_empty();
+    if let Some(line) = records.last_line()
+        && (cut || truncated)
+    {
+        return Err(incomplete_records(file, line, cut));
+    }
+    parser_notes.extend(records.replay(file, &mut assembler)?);
+    let order = assembler.order();
+    let starts_empty = starts_empty(assembler.model());
+    let (assembled, assembler_notes) = assembler.finish(truncated);
+    let mut history = session_history.unwrap_or(assembled);
     if format.has_only_session_order() {
         // Record the source format, so that it survives conversion to the native format.
         history.header = Some(Header {
@@ -241,8 +274,6 @@ fn read_into(
             model: String::new(),
         });
     }
-    let reached_limit = text.limit() == 0;
-    let cut = reached_limit && !text.into_inner().fill_buf().map_err(io_error)?.is_empty();
     history.truncated |= cut;
     let mut notes = if is_empty {
         vec!["the file is empty".to_owned()]
@@ -250,13 +281,43 @@ fn read_into(
         notes(format, &history)
     };
     notes.extend(nil_reads.apply(&mut history));
+    if starts_empty {
+        replace_nil_by_empty_string(&mut history);
+    }
+    notes.extend(assembler_notes);
     notes.extend(parser_notes);
-    Ok(ParsedHistory {
+    if let Order::Conflict(conflict) = &order
+        && !conflict.is_jitter
+    {
+        notes.push(format!(
+            "the times contradict the order of the lines, first on line {}, so a verdict must hold in both orders",
+            conflict.line
+        ));
+    }
+    let parsed = ParsedHistory {
         history,
         format,
         cut,
         notes,
-    })
+    };
+    Ok(Part { parsed, order })
+}
+
+/// Returns the error for a file of records of which only those up to `line` were read.
+fn incomplete_records(file: &str, line: u64, is_cut: bool) -> ReadError {
+    let (what, remedy) = if is_cut {
+        ("the file exceeds the memory limit", "raise the limit")
+    } else {
+        ("the file is cut off", "write it again in full")
+    };
+    ReadError::Line {
+        file: file.to_owned(),
+        line,
+        column: 1,
+        problem: format!(
+            "{what} after this operation, and the missing ones may belong to any time, so nothing can be checked; {remedy}"
+        ),
+    }
 }
 
 fn notes(format: Format, history: &History) -> Vec<String> {

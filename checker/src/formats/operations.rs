@@ -88,6 +88,15 @@ fn look_up_name(f: Datum<'_>) -> Result<&'static str, FieldError> {
     })
 }
 
+/// Returns whether `f` is the name of an operation, or may be a misspelling of one.
+pub fn resembles_name(f: Datum<'_>) -> bool {
+    let names = NAMES
+        .iter()
+        .flat_map(|(name, aliases)| aliases.iter().chain([name]));
+    let word = f.word().unwrap_or_default();
+    name(f).is_ok() || text::similar::closest(word, names.copied()).is_some()
+}
+
 /// Returns whether an event of this type and operation requires a value.
 pub fn needs_value(kind: &str, f: &str) -> bool {
     match kind {

@@ -74,7 +74,12 @@ impl Pairs {
         let evidence = &mut self.0[family as usize];
         evidence.has_keyless_observer = true;
         let first = evidence.alternatives.first();
-        first.is_some_and(|(_, op)| matches!(op, Op::Write { .. } | Op::Cas { .. }))
+        first.is_some_and(|(_, op)| {
+            matches!(
+                op,
+                Op::Write { .. } | Op::Cas { .. } | Op::CasMismatch { .. }
+            )
+        })
     }
 
     /// Returns whether some pair has not been followed by any observer yet.

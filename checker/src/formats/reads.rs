@@ -305,6 +305,7 @@ impl Usage {
                     value: Value::Nil, ..
                 }
                 | Op::Cas { .. }
+                | Op::CasMismatch { .. }
                 | Op::Delete { .. },
                 _,
             ) => &mut self.replaced,
@@ -352,6 +353,34 @@ fn as_value(items: &[i64]) -> Value {
         .map(|item| elements::value(*item).to_string())
         .collect();
     Value::from_edn(&format!("[{}]", items.join(" ")))
+}
+
+/// Replaces nil by the empty string, for a store in which that stands for a missing key. A delete then writes it.
+pub fn replace_nil_by_empty_string(history: &mut History) {
+    let empty = Value::from("");
+    let replace = |value: &mut Value| {
+        if *value == Value::Nil {
+            value.clone_from(&empty);
+        }
+    };
+    for event in &mut history.events {
+        match (&mut event.op, &mut event.phase) {
+            (Op::Read { .. }, Phase::Ok(Ret::Value(value))) | (Op::Write { value, .. }, _) => {
+                replace(value)
+            }
+            (Op::Cas { from, to, .. } | Op::CasMismatch { from, to, .. }, _) => {
+                replace(from);
+                replace(to);
+            }
+            (Op::Delete { key }, _) => {
+                event.op = Op::Write {
+                    key: key.clone(),
+                    value: empty.clone(),
+                };
+            }
+            _ => {}
+        }
+    }
 }
 
 /// How to treat a single-value read that returned nil.

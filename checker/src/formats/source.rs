@@ -106,6 +106,11 @@ impl<'r> Source<'r> {
         self.line
     }
 
+    /// Returns the line and the column at which the current line or event begins.
+    pub fn position(&self) -> (u64, usize) {
+        (self.line, self.column)
+    }
+
     /// Returns the current line or event, or `None` if it ends in the middle of a UTF-8 character.
     #[inline]
     pub fn text(&self) -> Result<Option<&str>, ReadError> {

@@ -1,6 +1,6 @@
 //! Validates that events are in chronological order.
 //!
-//! Checkers use the order of the lines. Timestamps may decrease along it for three reasons:
+//! Checkers use the order of the lines, and [`line_order`](super::line_order) notes where the times contradict it. Timestamps may decrease along it for three reasons:
 //!
 //! | reason | symptom | result |
 //! |---|---|---|
@@ -8,7 +8,8 @@
 //! | the clock was set back | an operation completes before it began | accepted |
 //! | logs of several clients were concatenated | neither of the above, or no earlier process appears after the jump | rejected |
 
-use super::line::{Actor, Line};
+use super::line::Line;
+use super::line_order::EventTime;
 use crate::ProcessId;
 use crate::history::structure::ByProcess;
 
@@ -17,6 +18,11 @@ use crate::history::structure::ByProcess;
 const MAX_JITTER_NS: u64 = 10_000_000;
 /// A backward jump is small if it is at most the time since the first event divided by this.
 const JITTER_DIVISOR: u64 = 100;
+
+/// Returns whether a backward jump is small in a history of this duration.
+pub fn is_jitter(jump_ns: u64, elapsed_ns: u64) -> bool {
+    jump_ns <= MAX_JITTER_NS.min(elapsed_ns / JITTER_DIVISOR)
+}
 
 /// Tracks the timestamps of a sequence of events, in nanoseconds.
 #[derive(Debug, Default)]
@@ -47,7 +53,7 @@ struct LastEvent {
 /// A backward jump in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "time goes back from {from} to {to}: events must be in chronological order; if logs of several clients were concatenated, sort their lines by time"
+    "time goes back from {from} to {to}: events must be in chronological order; if logs of several clients were concatenated, or operations were written at their return, sort the lines by time"
 )]
 pub struct BackwardJump {
     pub line: u64,
@@ -69,33 +75,40 @@ impl Times {
     }
 
     /// Records the next event, which is on line `number`. An event without a time is placed `step` after the previous
-    /// one.
+    /// one. `client` is `None` for the nemesis.
     #[inline]
-    pub fn take(&mut self, line: &Line<'_>, number: u64, step: u64) -> Result<(), BackwardJump> {
+    pub fn take(
+        &mut self,
+        line: &Line<'_>,
+        client: Option<u64>,
+        number: u64,
+        step: u64,
+    ) -> Result<EventTime, BackwardJump> {
         let time = match line.time {
             None => self.latest.saturating_add(step),
             // Explicit indices make the order certain.
             Some(time) if line.index.is_some() => time,
-            Some(time) => self.corrected_time(line, number, time)?,
+            Some(time) => self.corrected_time(line, client, number, time)?,
         };
         self.latest = self.latest.max(time);
-        Ok(())
+        Ok(EventTime {
+            recorded: time,
+            latest: self.latest,
+        })
     }
 
     /// Returns an event's time, corrected for the clock being set back.
     fn corrected_time(
         &mut self,
         line: &Line<'_>,
+        client: Option<u64>,
         number: u64,
         recorded_time: u64,
     ) -> Result<u64, BackwardJump> {
         let shift = self.set_back.map_or(0, |(by, _)| by);
         let mut time = recorded_time.saturating_add(shift);
         let first = *self.first.get_or_insert(time);
-        let process = ProcessId(match line.who {
-            Actor::Process(process) => process,
-            Actor::Nemesis | Actor::Named => u64::MAX,
-        });
+        let process = ProcessId(client.unwrap_or(u64::MAX));
         let last = self.last.get(process).copied();
         if let Some(last) = last {
             while self
@@ -106,14 +119,18 @@ impl Times {
         }
         self.events += 1;
         let jump_ns = self.latest.saturating_sub(time);
-        let relative_jitter_ns = self.latest.saturating_sub(first) / JITTER_DIVISOR;
-        if jump_ns > MAX_JITTER_NS || (jump_ns > relative_jitter_ns && !self.is_from_logger) {
+        let is_small = if self.is_from_logger {
+            jump_ns <= MAX_JITTER_NS
+        } else {
+            is_jitter(jump_ns, self.latest.saturating_sub(first))
+        };
+        if !is_small {
             let jump = BackwardJump {
                 line: number,
                 from: self.latest - shift,
                 to: recorded_time,
             };
-            let is_completion = line.who != Actor::Nemesis && line.kind != "invoke";
+            let is_completion = client.is_some() && line.kind != "invoke";
             match last {
                 None => self.jumps.push((self.events, jump)),
                 Some(last) if time < last.time && (is_completion || self.is_from_logger) => {

@@ -16,6 +16,7 @@ pub(crate) mod structure;
 #[cfg(feature = "formats")]
 pub(crate) mod unknown_fields;
 
+pub use crate::time_conflict::TimeConflict;
 pub use structure::{Operation, Structure, StructureError};
 
 use serde::{Deserialize, Serialize};
@@ -64,6 +65,9 @@ pub enum Op {
     Write { key: Key, value: Value },
     /// Sets a register to `to` if it holds `from`. `f` = `cas`, `value` = `[from, to]`.
     Cas { key: Key, from: Value, to: Value },
+    /// A cas that found another value than `from`, and so only observed the register. No client invokes it: it is
+    /// read from a `cas` whose `fail` event has `"mismatch": true`, and its outcome is [`Ret::Done`].
+    CasMismatch { key: Key, from: Value, to: Value },
     /// Appends a number to a list. `f` = `append`.
     Append { key: Key, value: i64 },
     /// Reads a whole list, set or log. `f` = `list`.
@@ -228,6 +232,11 @@ pub struct History {
     /// Whether only the order within each process is known. If so, the relative order of events from different
     /// processes is meaningless.
     pub sessions_only: bool,
+    /// Whether the file lacks the time of some client event. Such an event has a made-up time, which only diagrams may
+    /// use.
+    pub untimed: bool,
+    /// Set if the times of the file contradict the order of its lines, which is the order of `events`.
+    pub time_conflict: Option<TimeConflict>,
 }
 
 impl Op {
@@ -237,6 +246,7 @@ impl Op {
             Op::Read { .. } => "read",
             Op::Write { .. } => "write",
             Op::Cas { .. } => "cas",
+            Op::CasMismatch { .. } => "cas-mismatch",
             Op::Append { .. } => "append",
             Op::List { .. } => "list",
             Op::Delete { .. } => "delete",
@@ -267,6 +277,7 @@ impl Op {
             Op::Read { key }
             | Op::Write { key, .. }
             | Op::Cas { key, .. }
+            | Op::CasMismatch { key, .. }
             | Op::Append { key, .. }
             | Op::List { key }
             | Op::Delete { key }
@@ -293,6 +304,7 @@ impl Op {
     pub fn is_read_only(&self) -> bool {
         match self {
             Op::Read { .. }
+            | Op::CasMismatch { .. }
             | Op::List { .. }
             | Op::ReadAll { .. }
             | Op::Poll { .. }
@@ -309,6 +321,7 @@ impl Op {
             self,
             Op::Write { .. }
                 | Op::Cas { .. }
+                | Op::CasMismatch { .. }
                 | Op::Append { .. }
                 | Op::Delete { .. }
                 | Op::Concat { .. }

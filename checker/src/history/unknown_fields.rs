@@ -1,4 +1,4 @@
-//! Collects the fields of a history file that were ignored, so that its author can be warned about them.
+//! Collects the fields and lines of a history file that were ignored, so that its author can be warned about them.
 
 use std::collections::BTreeMap;
 
@@ -39,6 +39,10 @@ pub struct Unread {
     others: u64,
     /// The line of the first event that lacks a required value.
     first_missing_value: Option<u64>,
+    /// The first line that is no operation, and the number of such lines.
+    skipped: Option<(u64, u64)>,
+    /// The line of the first failed cas whose error mentions a mismatch.
+    first_unmarked_mismatch: Option<u64>,
 }
 
 impl Unread {
@@ -57,6 +61,21 @@ impl Unread {
 
     pub fn without_value(&mut self, line: u64) {
         self.first_missing_value.get_or_insert(line);
+    }
+
+    /// Records a line that is no operation.
+    pub fn skip(&mut self, line: u64) {
+        self.skipped.get_or_insert((line, 0)).1 += 1;
+    }
+
+    /// Records the error of a cas that failed, which checkers ignore.
+    pub fn failed_cas(&mut self, error: &str, line: u64) {
+        let is_mismatch = |word: &[u8]| word.eq_ignore_ascii_case(b"mismatch");
+        if self.first_unmarked_mismatch.is_none()
+            && error.as_bytes().windows("mismatch".len()).any(is_mismatch)
+        {
+            self.first_unmarked_mismatch = Some(line);
+        }
     }
 
     /// Returns one warning for each kind of problem.
@@ -83,6 +102,15 @@ impl Unread {
         if let Some(line) = self.first_missing_value {
             notes.push(format!(
                 "a missing \"value\" was treated as nil, first on line {line}"
+            ));
+        }
+        notes.extend(self.skipped.map(|(line, count)| match count {
+            1 => format!("skipped line {line}, which is not an operation"),
+            _ => format!("skipped {count} lines that are not operations, first line {line}"),
+        }));
+        if let Some(line) = self.first_unmarked_mismatch {
+            notes.push(format!(
+                "the failed cas on line {line} only counts as having no effect; add \"mismatch\": true to check that it found another value"
             ));
         }
         notes

@@ -74,9 +74,10 @@ models! {
     }
     KEY_VALUE {
         name: "key-value",
-        help: "read, write, delete, cas and concat of single values; linearizable; initially nil",
+        help: "read, write, delete, cas and concat of single values; linearizable; initially nil, or as given: \
+            key-value=\"\" for the empty string",
         reads: Reads::Returning(ReadShape::Single),
-        initial: plain::<KeyValue>,
+        initial: key_value,
         owns: is_key_value_op,
     }
     LINEARIZABLE_BANK {
@@ -162,6 +163,10 @@ fn register(held: Option<&str>) -> Option<Register> {
     }))
 }
 
+fn key_value(held: Option<&str>) -> Option<KeyValue> {
+    register(held).map(KeyValue::from)
+}
+
 fn semaphore(permits: Option<&str>) -> Option<Semaphore> {
     let permits = permits.unwrap_or("1").parse().ok();
     permits
@@ -173,9 +178,11 @@ fn accounts(balances: Option<&str>) -> Option<Accounts> {
     registers(balances).map(Accounts)
 }
 
-fn value(text: &str) -> Value {
+/// Parses an initial value. A shell removes the quotes of `""`, so no text at all is the empty string too.
+pub(crate) fn value(text: &str) -> Value {
     match text.parse() {
         Ok(number) => Value::Int(number),
+        Err(_) if text == "\"\"" => Value::from(""),
         Err(_) if text == "nil" => Value::Nil,
         Err(_) if matches!(text, "true" | "false") || text.starts_with(['[', '{']) => {
             Value::from_edn(text)
@@ -211,7 +218,10 @@ fn is_bank_op(op: &Op) -> bool {
 }
 
 pub(crate) fn is_register_op(op: &Op) -> bool {
-    matches!(op, Op::Read { .. } | Op::Write { .. } | Op::Cas { .. })
+    matches!(
+        op,
+        Op::Read { .. } | Op::Write { .. } | Op::Cas { .. } | Op::CasMismatch { .. }
+    )
 }
 
 fn is_key_value_op(op: &Op) -> bool {

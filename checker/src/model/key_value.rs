@@ -5,11 +5,17 @@ use crate::history::Operation;
 use crate::linearizability::procedures::{Decision, NO_DEADLINE, fragments, texts};
 use crate::{Op, Ret, Value};
 
-/// One key of a store, with get (`read`), put (`write`), `delete`, `cas` and append (`concat`). The key is initially
-/// nil, and appending treats nil as the empty string. Appending to a number is not possible.
+/// One key of a store, with get (`read`), put (`write`), `delete`, `cas` and append (`concat`). The key is nil
+/// by default, and appending treats nil as the empty string. Appending to a number is not possible.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct KeyValue {
     register: Register,
+}
+
+impl From<Register> for KeyValue {
+    fn from(register: Register) -> Self {
+        Self { register }
+    }
 }
 
 impl Model for KeyValue {
@@ -53,15 +59,13 @@ impl Model for KeyValue {
     }
 
     fn decide(&self, operations: &[Operation<'_>], end: u32) -> Option<Decision> {
-        (*self == Self::default())
-            .then(|| fragments::prove(operations, end))?
-            .map(Decision::from)
+        fragments::prove(&self.value()?, operations, end).map(Decision::from)
     }
 
     fn contradiction(&self, operations: &[Operation<'_>]) -> Vec<usize> {
-        let proof = (*self == Self::default())
-            .then(|| fragments::prove(operations, NO_DEADLINE))
-            .flatten();
+        let proof = self
+            .value()
+            .and_then(|initial| fragments::prove(&initial, operations, NO_DEADLINE));
         proof.and_then(Result::err).unwrap_or_default()
     }
 

@@ -59,6 +59,7 @@ impl MultiRegister {
             (Op::Cas { key, from, to }, None | Some(Ret::Done)) if self.get(key) == from => {
                 self.set(key, to.clone());
             }
+            (Op::CasMismatch { key, from, .. }, _) if ret.is_none() || self.get(key) != from => {}
             (Op::Delete { key }, None | Some(Ret::Done)) => self.set(key, Value::Nil),
             (Op::Txn { ops }, None) => self.transact(ops, None)?,
             (Op::Txn { ops }, Some(Ret::Txn(seen))) if seen.len() == ops.len() => {

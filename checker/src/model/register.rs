@@ -26,6 +26,10 @@ impl Model for Register {
     const TRACEABLE: bool = true;
 
     fn step(&self, op: &Op, ret: Option<&Ret>) -> Option<Self> {
+        // A mismatch allows every value but one, which a footprint cannot express.
+        if let Op::CasMismatch { from, .. } = op {
+            return (ret.is_none() || *from != self.value).then(|| self.clone());
+        }
         let footprint = Self::footprint(op, ret)?;
         match (footprint.observes, footprint.installs) {
             (Some(observed), _) if observed != self.value => None,

@@ -127,9 +127,7 @@ pub fn recorded() -> Recorded {
                 model: "cas-register".into(),
             }),
             events: EVENTS.clone(),
-            nemesis: Vec::new(),
-            truncated: false,
-            sessions_only: false,
+            ..checker::History::default()
         },
         faults: faults(),
         probes: probes(),

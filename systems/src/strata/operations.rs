@@ -200,7 +200,7 @@ fn request(op: &Op) -> Option<KvOp> {
         Op::Send { key, value } => {
             unconditional([append(key, *value), Step::Get { key: list(key) }])?
         }
-        Op::Call { .. } => return None,
+        Op::Call { .. } | Op::CasMismatch { .. } => return None,
         Op::Add { key, value } if store::object_type(key) == ObjectType::Set => KvOp::Put {
             key: element(key, *value),
             value: String::new(),

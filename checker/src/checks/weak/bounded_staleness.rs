@@ -8,7 +8,7 @@ use crate::history::Operation;
 use crate::linearizability::Linearizable;
 use crate::model::Model;
 use crate::verdict::{Budget, Checker, Verdict};
-use crate::{History, Op, Ret};
+use crate::{History, Op, Ret, UnknownReason, Validity};
 use std::time::Duration;
 
 /// Checks linearizability while allowing reads to be stale by up to `bound`.
@@ -45,11 +45,18 @@ impl<M: Model + 'static> Checker for BoundedStaleness<M> {
             Ok(operations) => operations,
             Err(error) => return Verdict::malformed(error),
         };
-        let widened = widen(self.bound, history, operations);
+        // A converted file has the time 0 throughout if the original had none.
+        let has_times = !history.untimed && history.events.iter().any(|event| event.time > 0);
+        // Without times, only a violation of every bound can be proved.
+        let checked_bound = if has_times { self.bound } else { Duration::MAX };
+        let widened = widen(checked_bound, history, operations);
         let mut verdict = self.inner.check_operations(&widened, budget);
         let bound = self.bound;
-        if verdict.valid == crate::Validity::Invalid {
+        if verdict.valid == Validity::Invalid {
             verdict.reason = format!("even if reads may be {bound:?} old, {}", verdict.reason);
+        } else if verdict.valid == Validity::Valid && !has_times {
+            let reason = "this model needs times, which the history lacks: give every event a field \"time\", in nanoseconds";
+            verdict.make_unknown(UnknownReason::TooLittleData, reason.to_owned());
         }
         verdict.with("bound_ms", bound.as_secs_f64() * 1e3)
     }

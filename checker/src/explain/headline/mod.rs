@@ -38,14 +38,14 @@ pub fn add_all<'n>(
     verdicts: &mut BTreeMap<String, Verdict>,
     node_of: &dyn Fn(u64) -> Option<&'n str>,
 ) {
-    let mut operations = None;
     for (name, checker) in crate::check::named(checkers) {
         let verdict = verdicts.get_mut(&name);
         let Some(verdict) = verdict.filter(|verdict| verdict.valid == Validity::Invalid) else {
             continue;
         };
-        let operations = operations.get_or_insert_with(|| history.operations().unwrap_or_default());
-        let headline = compose(history, operations, checker, verdict, node_of);
+        let history = &*crate::time_conflict::explained(history, checker);
+        let operations = history.operations().unwrap_or_default();
+        let headline = compose(history, &operations, checker, verdict, node_of);
         let drawn = verdict
             .explanation()
             .into_iter()

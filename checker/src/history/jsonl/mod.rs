@@ -36,6 +36,8 @@
 //! | `read-all` | `[key, ...]`, no `key` | `[[key, value], ...]` in the same order | as invoked |
 //! | `txn`    | `[["r",key,null],["w",key,value],["append",key,number],...]`, no `key` | the same with the values read | as invoked |
 //!
+//! The `fail` event of a `cas` has `"mismatch":true` if the cas compared and found another value.
+//!
 //! The writer always produces this exact format. The reader also accepts a missing header, `index` (the line order is
 //! used), `time` (the previous line's time is used) or `key` ([`SINGLE_KEY`] is used), a completion that omits the
 //! `value` of its invocation, and unknown fields. It accepts Jepsen's conventions in JSON too: `[key, value]` for

@@ -58,8 +58,7 @@ fn sample_history() -> History {
             f: "kill".into(),
             value: serde_json::json!(["n1", {"role": "leader"}]),
         }],
-        truncated: false,
-        sessions_only: false,
+        ..History::default()
     }
 }
 
@@ -159,8 +158,8 @@ fn errors_include_the_position_and_the_expected_value() {
             "h.jsonl:2:22: invalid JSON: expected a value, found NaN",
         ),
         (
-            r#"{"process":"x","type":"ok","f":"write"}"#,
-            r#"h.jsonl:2:2: field "process" is "x"; expected a number or "nemesis""#,
+            r#"{"process":[1],"type":"ok","f":"write"}"#,
+            r#"h.jsonl:2:2: field "process" is [1]; expected a non-negative integer or a name"#,
         ),
         (
             r#"{"process":1,"type":"invoke","f":"drop"}"#,

@@ -104,9 +104,14 @@ fn write_event(line: &mut Vec<u8>, event: &Event) {
     json(line, event.time);
     text(line, ",\"process\":");
     json(line, event.process.0);
+    let is_mismatch = matches!(
+        (&event.op, &event.phase),
+        (Op::CasMismatch { .. }, Phase::Ok(_))
+    );
     text(
         line,
         match &event.phase {
+            _ if is_mismatch => ",\"type\":\"fail\",\"mismatch\":true,",
             Phase::Invoke => ",\"type\":\"invoke\",",
             Phase::Ok(_) => ",\"type\":\"ok\",",
             Phase::Fail(_) => ",\"type\":\"fail\",",
@@ -145,7 +150,11 @@ fn kafka_request(line: &mut Vec<u8>, event: &Event, request: &Request) {
 /// Writes the `f` and `key` fields, and the name of the `value` field.
 pub(super) fn operation(line: &mut Vec<u8>, op: &Op) {
     text(line, "\"f\":\"");
-    text(line, op.name());
+    let name = match op {
+        Op::CasMismatch { .. } => "cas",
+        op => op.name(),
+    };
+    text(line, name);
     text(line, "\"");
     if let Some(on) = op.key() {
         text(line, ",\"key\":");
@@ -167,7 +176,7 @@ pub(super) fn argument(line: &mut Vec<u8>, op: &Op) {
         Op::Call { text, .. } => json(line, text),
         Op::Publish { value, .. } | Op::Watch { after: value, .. } => json(line, value),
         Op::Concat { suffix, .. } => json(line, suffix),
-        Op::Cas { from, to, .. } => json(line, [from, to]),
+        Op::Cas { from, to, .. } | Op::CasMismatch { from, to, .. } => json(line, [from, to]),
         Op::Acquire { owner, .. } | Op::Release { owner, .. } => json(line, owner),
         Op::Transfer { from, to, amount } => {
             text(line, "{\"from\":");

@@ -541,10 +541,14 @@ fn print(calls: &[Call], format: u64, rng: &mut Pcg64) -> String {
                 0 => json!({"process": 0, "time": time, "type": kind, "f": f, "value": value})
                     .to_string(),
                 1 => format!(
-                    "{{:process 0, :type :{kind}, :f :{f}, :value {}}}",
+                    "{{:process 0, :time {time}, :type :{kind}, :f :{f}, :value {}}}",
                     edn(&value, rng)
                 ),
-                _ => format!("0\t:{kind}\t:{f}\t{}", edn(&value, rng)),
+                _ => {
+                    let (second, ms) = (time / 1_000_000, time / 1_000 % 1_000);
+                    let prefix = format!("2030-01-01 00:00:{second:02},{ms:03} INFO jepsen.util:");
+                    format!("{prefix} 0\t:{kind}\t:{f}\t{}", edn(&value, rng))
+                }
             };
             text.push('\n');
         }

@@ -175,9 +175,9 @@ fn timed(events: &[(usize, u64)]) -> [Result<ParsedHistory, String>; 2] {
 
 #[test]
 fn delayed_threads_and_clock_resets_are_distinguished_from_concatenated_logs() {
-    for delayed_thread in timed(&[(0, 6), (1, 1), (0, 12), (1, 7), (1, 13), (1, 14)]) {
-        assert!(delayed_thread.unwrap().notes.is_empty());
-    }
+    let [edn, log] = timed(&[(0, 6), (1, 1), (0, 12), (1, 7), (1, 13), (1, 14)]);
+    assert!(edn.unwrap().notes[0].starts_with("the times contradict the order of the lines"));
+    assert!(log.unwrap().notes.is_empty());
     for set_back in timed(&[(0, 50), (1, 51), (0, 3), (1, 4), (0, 5), (0, 7)]) {
         let ParsedHistory { history, notes, .. } = set_back.unwrap();
         assert!(notes[0].starts_with("the clock was set back at line 3"));

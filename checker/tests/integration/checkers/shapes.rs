@@ -198,9 +198,6 @@ fn messages_do_not_repeat_long_input() {
 #[test]
 fn results_of_a_named_client_are_not_mistaken_for_faults() {
     let text = edn("write 1; read => 2").replace(":process 1", ":process :reader");
-    assert!(
-        history(text.as_bytes(), "register")
-            .unwrap_err()
-            .contains("its process has a name")
-    );
+    let history = history(text.as_bytes(), "register").unwrap();
+    assert_eq!((history.events.len(), history.nemesis.len()), (4, 0));
 }

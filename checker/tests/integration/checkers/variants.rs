@@ -360,8 +360,10 @@ fn these_workloads_are_parsed_from_files() {
             .iter()
             .for_each(|event| writer.append(event).unwrap());
         assert_eq!(
-            History::from_reader(&writer.into_inner().unwrap()[..], script).unwrap(),
-            history
+            History::from_reader(&writer.into_inner().unwrap()[..], script)
+                .unwrap()
+                .events,
+            history.events
         );
     }
 }

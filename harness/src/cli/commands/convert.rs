@@ -40,7 +40,18 @@ pub fn run(args: &Convert) -> Result<u8> {
             Size(max_bytes.unwrap_or_default())
         )));
     }
-    let history = reading.history;
+    let mut history = reading.history;
+    // The output has an index and a time for every event, which must not claim more than the input did.
+    if let Some(conflict) = &history.time_conflict
+        && !conflict.is_jitter
+    {
+        let file = args.from.display();
+        return Err(Failure::usage(format!("{file}: {}", conflict.advice())));
+    }
+    if history.untimed {
+        history.events.iter_mut().for_each(|event| event.time = 0);
+        history.nemesis.iter_mut().for_each(|fault| fault.time = 0);
+    }
     let header = match (&args.model, &history.header) {
         (None, header) => header.clone(),
         (Some(model), Some(header)) => Some(Header {

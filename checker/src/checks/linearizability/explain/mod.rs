@@ -22,6 +22,7 @@ use crate::explain::sequential::Sequential;
 use crate::explain::traces::Traces;
 use crate::explain::verify::{self, Refutation};
 use crate::explain::wording::describe;
+use crate::findings::registers::observed;
 use crate::findings::{completions, ms};
 use crate::history::Operation;
 use crate::model::Model;
@@ -42,6 +43,17 @@ const MAX_SHOWN: usize = 12;
 const MAX_WHOLE_CONFIGURATIONS: u64 = 2_000;
 /// Maximum number of operations for which an object is explained as a whole.
 const MAX_WHOLE_OPERATIONS: usize = 1_000;
+
+/// The remark on an operation that observed the empty string where nil was possible.
+pub(super) const EMPTY_STRING_HINT: &str =
+    "; if a missing key reads as the empty string, use the model key-value=\"\"";
+
+pub(super) fn observed_empty_string(operation: &Operation<'_>) -> bool {
+    let empty = Value::from("");
+    observed(operation)
+        .iter()
+        .any(|(_, value)| **value == empty)
+}
 
 /// Returns the limits for each search of an explanation, capped by the remaining budget of the check.
 pub fn limits(deadline: Instant, memory: usize) -> Limits {
@@ -253,6 +265,14 @@ fn refuted(
     }
     if let Some(note) = &involved.note {
         reason.push_str(&format!("; {note}"));
+    }
+    // Without a list of the possible values, the sign is that nothing wrote the empty string.
+    let may_be_nil = match &possible.values[..] {
+        [] => involved.note.is_some(),
+        values => values.contains(&Value::Nil),
+    };
+    if may_be_nil && observed_empty_string(culprit) {
+        reason.push_str(EMPTY_STRING_HINT);
     }
     let named = involved.operations.iter().copied().chain([culprit]);
     let named: Vec<u64> = named.map(|operation| operation.invocation.index).collect();

@@ -70,6 +70,7 @@ impl Possible {
             Op::Dequeue { .. } => ("dequeued", Some("found the queue empty")),
             Op::Pop { .. } => ("popped", Some("found the stack empty")),
             Op::Cas { .. } => ("succeeded from", None),
+            Op::CasMismatch { .. } => ("found", None),
             _ => ("returned", None),
         };
         let value_texts: Vec<String> = self

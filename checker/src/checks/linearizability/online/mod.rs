@@ -226,7 +226,10 @@ impl<M: Model> OnlineLinearizable<M> {
         let advance = stream.advance(self.events, last, budget, &mut self.configurations, retire);
         self.buffered = self.buffered + stream.buffered() - before;
         if let Advance::Refuted(culprit) = advance {
-            let verdict = culprit.verdict(&name(key)).with_key(key.clone());
+            let starts_nil = self.checker.initial.value() == Some(crate::Value::Nil);
+            let verdict = culprit
+                .verdict(&name(key), starts_nil)
+                .with_key(key.clone());
             let known = self.retired.operations(slot).chain(stream.operations());
             let mut operations = Vec::from_iter(known.map(|buffered| buffered.operation(0)));
             operations.sort_by_key(|operation| operation.invoked_at);

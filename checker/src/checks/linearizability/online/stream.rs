@@ -3,6 +3,7 @@
 use crate::history::Operation;
 use crate::linearizability::breadth::Breadth;
 use crate::linearizability::entries::{Entries, NO_DEADLINE, Segment, Values};
+use crate::linearizability::explain::{EMPTY_STRING_HINT, observed_empty_string};
 use crate::linearizability::moves::{Configuration, Moves};
 use crate::linearizability::prefixes::Strings;
 use crate::linearizability::schedule::Schedule;
@@ -112,15 +113,21 @@ impl BufferedOp {
 }
 
 impl Culprit {
-    pub fn verdict(&self, key: &str) -> Verdict {
+    /// Returns the verdict. `starts_nil` is whether the object's initial state is nil.
+    pub fn verdict(&self, key: &str, starts_nil: bool) -> Verdict {
         let BufferedOp {
             invocation,
             completion,
             ..
         } = &*self.0;
         let completed = completion.as_ref().map(|(_, event)| event.index);
+        let hint = if starts_nil && observed_empty_string(&self.0.operation(0)) {
+            EMPTY_STRING_HINT
+        } else {
+            ""
+        };
         Verdict::invalid(format!(
-            "{key} is not linearizable: the {} of process {} (index {} to {}) is not allowed by any order of the preceding operations",
+            "{key} is not linearizable: the {} of process {} (index {} to {}) is not allowed by any order of the preceding operations{hint}",
             invocation.op.name(),
             invocation.process,
             invocation.index,
@@ -262,6 +269,12 @@ impl<M: Model> Stream<M> {
         if self.parked_count == 0
             && candidates().all(|buffered| buffered.is_ok() || buffered.is_ignorable())
         {
+            return None;
+        }
+        // A mismatch does not say what it observed, so any string may be wanted.
+        let is_mismatch =
+            |buffered: &BufferedOp| matches!(buffered.invocation.op, Op::CasMismatch { .. });
+        if candidates().any(is_mismatch) {
             return None;
         }
         if last {

@@ -8,7 +8,8 @@
 //! If several writers are possible, the latest one is guessed. A linearization is valid regardless of the guesses, but
 //! a refutation counts only if it follows from the reads that needed no guess.
 //!
-//! Precondition: the initial value is nil, and there are no CAS operations, numbers or empty strings.
+//! Precondition: the initial value is nil or the empty string, the other of the two does not occur, and there are no CAS
+//! operations or numbers.
 
 use super::{NO_DEADLINE, Proof, Span, spans};
 use crate::history::Operation;
@@ -21,6 +22,7 @@ use rustc_hash::FxHashMap;
 const MAX_CHOICES: usize = 32;
 
 struct Fragments<'a> {
+    initial: &'a Value,
     spans: Vec<Span<'a>>,
     /// The spans that put or append each string. Nil is represented by the empty string.
     writers: FxHashMap<&'a [u8], Vec<usize>>,
@@ -32,11 +34,14 @@ struct Fragments<'a> {
 /// The span that wrote a fragment, or `None` for the initial value.
 type Writer = Option<usize>;
 
-pub(crate) fn prove(operations: &[Operation<'_>], end: u32) -> Option<Proof> {
+pub(crate) fn prove(initial: &Value, operations: &[Operation<'_>], end: u32) -> Option<Proof> {
+    if *initial != Value::Nil && *initial != Value::from("") {
+        return None;
+    }
     operations
         .iter()
         .find(|operation| matches!(operation.op(), Op::Concat { .. }))?;
-    let fragments = Fragments::new(spans(operations, end))?;
+    let fragments = Fragments::new(initial, spans(operations, end))?;
     let mut guessed = false;
     match fragments.as_register(operations, true, &mut guessed)? {
         Err(_) if guessed => fragments
@@ -46,24 +51,24 @@ pub(crate) fn prove(operations: &[Operation<'_>], end: u32) -> Option<Proof> {
     }
 }
 
-fn bytes(value: &Value) -> Option<&[u8]> {
+fn bytes<'v>(value: &'v Value, initial: &Value) -> Option<&'v [u8]> {
     match value {
-        Value::Nil => Some(&[]),
         Value::Text(text) if !text.is_empty() => Some(text.as_bytes()),
+        _ if value == initial => Some(&[]),
         _ => None,
     }
 }
 
 impl<'a> Fragments<'a> {
-    fn new(spans: Vec<Span<'a>>) -> Option<Self> {
+    fn new(initial: &'a Value, spans: Vec<Span<'a>>) -> Option<Self> {
         let mut writers: FxHashMap<&[u8], Vec<usize>> = FxHashMap::default();
         let (mut lengths, mut puts) = (Vec::new(), Vec::new());
         for (at, span) in spans.iter().enumerate() {
             let text = match span.op {
                 Op::Read { .. } => continue,
                 Op::Concat { suffix, .. } if !suffix.is_empty() => suffix.as_bytes(),
-                Op::Write { value, .. } => bytes(value)?,
-                Op::Delete { .. } => &[],
+                Op::Write { value, .. } => bytes(value, initial)?,
+                Op::Delete { .. } => bytes(&Value::Nil, initial)?,
                 _ => return None,
             };
             if !matches!(span.op, Op::Concat { .. }) {
@@ -83,6 +88,7 @@ impl<'a> Fragments<'a> {
             puts[at].1 = puts[at].1.max(puts[at - 1].1);
         }
         Some(Self {
+            initial,
             spans,
             writers,
             lengths,
@@ -142,7 +148,7 @@ impl<'a> Fragments<'a> {
             let Some(Ret::Value(value)) = read.ret else {
                 continue;
             };
-            if self.split(bytes(value)?, read, &mut chain) {
+            if self.split(bytes(value, self.initial)?, read, &mut chain) {
                 *guessed = true;
                 if !may_guess {
                     continue;

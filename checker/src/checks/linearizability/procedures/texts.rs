@@ -36,6 +36,8 @@ pub struct OperationClass<'a> {
 /// An index of the operations that produce each string.
 struct Texts<'a> {
     initial: &'a Value,
+    /// The value without any characters: the empty string if that is the initial value, and otherwise nil.
+    blank: Value,
     /// The number of writes and CAS operations that install each value.
     written: HashMap<&'a Value, u32>,
     /// The index of the concatenation that appends each suffix.
@@ -89,8 +91,14 @@ impl<'a> Texts<'a> {
         operations: &[OperationClass<'a>],
         known: &'a [Option<Footprint>],
     ) -> Option<Self> {
+        // An empty string and nil are indistinguishable after a concatenation, so only one of them may be installed.
+        let (blank, other_blank) = match Value::from("") {
+            empty if *initial == empty => (empty, Value::Nil),
+            empty => (Value::Nil, empty),
+        };
         let mut texts = Self {
             initial,
+            blank,
             written: HashMap::new(),
             suffixes: HashMap::new(),
             lengths: Vec::new(),
@@ -98,7 +106,6 @@ impl<'a> Texts<'a> {
             seen: HashSet::new(),
         };
         let is_number = |value: &Value| matches!(value, Value::Int(_));
-        let is_empty = |value: &Value| matches!(value, Value::Text(text) if text.is_empty());
         for (at, (class, known)) in operations.iter().zip(known).enumerate() {
             if let Op::Concat { suffix, .. } = class.op {
                 let returned = matches!(class.ret, None | Some(Ret::Done));
@@ -110,14 +117,13 @@ impl<'a> Texts<'a> {
                 continue;
             }
             if let Some(value) = &known.as_ref()?.installs {
-                // An empty string and nil are indistinguishable after a concatenation.
-                if is_number(value) || is_empty(value) {
+                if is_number(value) || *value == other_blank {
                     return None;
                 }
                 *texts.written.entry(value).or_default() += class.count;
             }
         }
-        if is_number(initial) || is_empty(initial) {
+        if is_number(initial) {
             return None;
         }
         texts.lengths.sort_unstable();
@@ -199,7 +205,7 @@ impl<'a> Texts<'a> {
                 continue;
             };
             let before = match cut {
-                0 => Value::Nil,
+                0 => self.blank.clone(),
                 cut => Value::Text(Arc::from(&text[..cut])),
             };
             if found.replace((*at, before)).is_some() {
