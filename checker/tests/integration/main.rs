@@ -3,6 +3,7 @@
 mod checkers;
 mod documented_api;
 mod explain;
+mod foreign;
 mod formats_fuzz;
 mod generated;
 mod models;
