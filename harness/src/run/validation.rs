@@ -25,8 +25,9 @@ use testbed::disk::NO_DISKS;
 use testbed::doctor::EnvironmentKind;
 use testbed::environments;
 
-/// Minimum interval between probes through a client program, where each pending probe occupies a process.
-const MIN_PROGRAM_PROBE_INTERVAL: Span = Span(Duration::from_millis(100));
+/// Minimum interval between probes through a client program, where each pending probe occupies a process, and over TLS,
+/// where it needs a handshake. Those could keep a cluster so busy that its requests go on timing out.
+const MIN_COSTLY_PROBE_INTERVAL: Span = Span(Duration::from_millis(100));
 
 /// Maximum time for which `lag` holds a follower back while it waits for the leader to truncate its log.
 const MAX_LAG_SECONDS: u64 = 25;
@@ -203,10 +204,11 @@ pub(crate) fn validate(mut spec: TestSpec, binary: Option<PathBuf>) -> Result<Va
     }
     workload::check_served(&spec.workloads, system.as_ref())?;
     crate::run::load::traffic::check(&spec, system.as_ref())?;
-    let uses_client_program =
-        |description: &Description| description.client.is_some() || description.maelstrom.is_some();
-    if described.is_some_and(uses_client_program) {
-        spec.probe_every = spec.probe_every.max(MIN_PROGRAM_PROBE_INTERVAL);
+    let has_costly_probes = |store: &Description| {
+        store.client.is_some() || store.maelstrom.is_some() || store.uses_tls()
+    };
+    if described.is_some_and(has_costly_probes) {
+        spec.probe_every = spec.probe_every.max(MIN_COSTLY_PROBE_INTERVAL);
     }
     spec.adapt_to(described)?;
     if described.is_some_and(Description::is_library)

@@ -4,7 +4,7 @@
 //! the outcome is indefinite. Only the last request of an operation may change anything, so the operation has definitely failed if
 //! an earlier one does not succeed.
 
-use super::connections::Connections;
+use super::connections::{Connections, IdleConnections};
 use super::description::Description;
 use super::node_context::NodeContext;
 use super::operations;
@@ -31,6 +31,13 @@ pub struct RequestClient {
     description: &'static Description,
     sender: Sender,
     connections: Connections,
+    idle: IdleConnections,
+}
+
+impl Drop for RequestClient {
+    fn drop(&mut self) {
+        self.connections.release(&self.idle);
+    }
 }
 
 /// Resolves the placeholders of a client's server, and those with which a store recognizes a duplicate request.
@@ -130,6 +137,7 @@ impl Client for MixedClient {
 
 impl RequestClient {
     pub fn new(description: &'static Description, node: NodeContext) -> Result<Self> {
+        let idle = node.idle_connections();
         Ok(Self {
             description,
             sender: Sender {
@@ -137,7 +145,8 @@ impl RequestClient {
                 id: NEXT_CLIENT_ID.fetch_add(1, Ordering::Relaxed),
                 sequence: 0,
             },
-            connections: Connections::persistent()?,
+            connections: Connections::persistent(&idle)?,
+            idle,
         })
     }
 

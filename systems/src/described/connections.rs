@@ -8,9 +8,15 @@ use super::template::{Resolver, fill_all};
 use super::{grpc, redis, text_protocol};
 use crate::request::{Failure, classify};
 use http::HeaderValue;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
+
+/// The connections with TLS to one server that no client or control request is using. See [`Connections::close_plain`] for why they
+/// are kept.
+pub(super) type IdleConnections = Arc<Mutex<Vec<Connections>>>;
 
 /// One client's connections to one server. Each is opened on first use.
 pub struct Connections {
@@ -29,9 +35,25 @@ struct PortConnections {
 }
 
 impl Connections {
-    /// Creates connections that stay open between requests.
-    pub fn persistent() -> crate::Result<Self> {
-        Ok(Self::through(crate::request::http(1)?))
+    /// Creates connections that stay open between requests. They take over idle ones with TLS, if there are any.
+    pub(super) fn persistent(idle: &IdleConnections) -> crate::Result<Self> {
+        let mut connections = Self::through(crate::request::http(1)?);
+        if let Some(idle) = idle.lock().pop() {
+            connections.by_port = idle.by_port;
+        }
+        Ok(connections)
+    }
+
+    /// Hands the connections with TLS over to the next client of the server.
+    pub(super) fn release(&mut self, idle: &IdleConnections) {
+        self.by_port.retain(|_, open| open.has_tls);
+        if !self.by_port.is_empty() {
+            idle.lock().push(Self {
+                http: self.http.clone(),
+                by_port: std::mem::take(&mut self.by_port),
+                subscription: None,
+            });
+        }
     }
 
     /// Creates connections that use the given client for HTTP without TLS.

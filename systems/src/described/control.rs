@@ -66,15 +66,14 @@ impl Described {
         }
         let server = node.endpoint(request.port, request.tls);
         let server = server.map_err(|failure| failure.reason().to_string())?;
-        // A handshake for each poll would cost more than the load of a test.
-        let is_reusable = server.tls.is_some();
-        let idle = is_reusable.then(|| node.take_idle_connections()).flatten();
-        let mut connections = idle.unwrap_or_else(|| Connections::through(self.http.clone()));
+        let idle = server.tls.is_some().then(|| node.idle_connections());
+        let reused = idle.as_ref().and_then(|idle| idle.lock().pop());
+        let mut connections = reused.unwrap_or_else(|| Connections::through(self.http.clone()));
         let sent = request
             .send(&mut connections, &server, context, limit)
             .await;
-        if is_reusable && sent.is_ok() {
-            node.keep_idle_connections(connections);
+        if let Some(idle) = &idle {
+            connections.release(idle);
         }
         sent.map_err(|failure| failure.reason().to_string())
     }

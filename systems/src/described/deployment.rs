@@ -28,8 +28,7 @@ pub(super) struct State {
     /// Unique id of this cluster: the value of `{run}`.
     pub(super) run: String,
     pub(super) prepared: BTreeSet<NodeId>,
-    /// The open connections of control requests with TLS.
-    pub(super) idle_connections: BTreeMap<NodeId, Vec<super::connections::Connections>>,
+    pub(super) idle_connections: BTreeMap<NodeId, super::connections::IdleConnections>,
     pub(super) has_been_ready: bool,
     pub(super) tls: Option<Arc<super::tls::ClientConfigs>>,
     pub(super) bucket: Option<Arc<bucket::Bucket>>,

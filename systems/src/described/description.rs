@@ -490,6 +490,11 @@ impl Description {
         self.bucket.is_some()
     }
 
+    /// Returns whether requests use TLS unless they say otherwise.
+    pub fn uses_tls(&self) -> bool {
+        self.tls.as_ref().is_some_and(|tls| tls.requests)
+    }
+
     /// Returns whether a request needs more than its own fields to reach a server.
     pub fn has_shared_settings(&self) -> bool {
         self.tls.is_some() || self.auth.is_some() || !self.headers.is_empty() || self.port_step > 0

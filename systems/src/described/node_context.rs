@@ -1,6 +1,6 @@
 //! One node of a described system: resolves placeholders for it, and builds the command of its server.
 
-use super::connections::Connections;
+use super::connections::IdleConnections;
 use super::deployment::Deployment;
 use super::description::{Addresses, ListScope, User};
 use super::programs::{find, search_path};
@@ -92,21 +92,16 @@ impl NodeContext {
         response
     }
 
-    pub(super) fn take_idle_connections(&self) -> Option<Connections> {
-        let mut state = self.deployment.state.lock();
-        state.idle_connections.get_mut(self.node.id())?.pop()
-    }
-
-    pub(super) fn keep_idle_connections(&self, connections: Connections) {
+    pub(super) fn idle_connections(&self) -> IdleConnections {
         let mut state = self.deployment.state.lock();
         let idle = state.idle_connections.entry(self.node.id().clone());
-        idle.or_default().push(connections);
+        idle.or_default().clone()
     }
 
     /// Forgets the cached status responses of the node's server, and the connections to it. Call this when it is restarted.
     pub fn forget_server(&self) {
+        self.idle_connections().lock().clear();
         let mut state = self.deployment.state.lock();
-        state.idle_connections.remove(self.node.id());
         state
             .cached_responses
             .retain(|(node, _), _| node != self.node.id());

@@ -141,9 +141,9 @@ pub(super) mod tests {
             too_slow.starts_with("a.yaml:15:23: server.slow-response-threshold: "),
             "{too_slow}"
         );
-        let typo = error("tells", "tels");
+        let typo = error("tells", "tellz");
         assert!(
-            typo.contains("`is-leader`, `reports`") && !typo.contains("`tells`"),
+            typo.ends_with("`is-leader`, `reports`; did you mean `reports`?"),
             "{typo}"
         );
     }
