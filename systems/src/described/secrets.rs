@@ -86,7 +86,8 @@ impl Setting {
     /// Returns whether this value of its `variable` is a secret. A number or one of the listed choices is none.
     pub fn is_secret_from_variable(&self, name: &str, value: &str) -> bool {
         let mut names = self.variable.as_deref().into_iter().chain([name]);
-        let is_secret_by_origin = self.secret.is_none()
+        let is_secret_by_origin = self.variable.is_some()
+            && self.secret.is_none()
             && self.is_free_text()
             && names.all(|name| secrets::is_secret_variable(name, value));
         is_secret_by_origin || self.is_secret(name, value)

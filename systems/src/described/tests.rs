@@ -252,3 +252,14 @@ fn a_relative_program_of_a_library_becomes_absolute() {
     let program = Described::new(description, options, false).unwrap().program;
     assert!(program.is_absolute() && program.is_file(), "{program:?}");
 }
+
+#[test]
+fn a_free_text_setting_deviates_from_its_stock_value_unless_it_is_a_secret() {
+    let settings = "settings: {save: {default: 10 1, stock: 60 10000, help: h}, password: {default: made-up-9, stock: '', help: h}}";
+    let text = format!("{HEAD}operations: {{read: {{get: /, value: text}}}}\n{settings}");
+    let description = Box::leak(Box::new(Description::parse(&text, "my.yaml").unwrap()));
+    let system: &dyn System = &Described::uninstalled(description, &BTreeMap::new()).unwrap();
+    let deviations = system.deviations();
+    let keys = Vec::from_iter(deviations.iter().map(|deviation| deviation.key));
+    assert_eq!(keys, ["save"]);
+}
