@@ -44,7 +44,7 @@ def advice(seed: int, program: Path, directory: Path) -> list[Row]:
     def between(low: float, high: float) -> int:
         return round(math.exp(draws.uniform(math.log(low), math.log(high))))
 
-    unusual = [
+    unusual: list[dict[str, Any]] = [
         {"checkpoint.ms": between(500, 12000)},
         {"merge.every": draws.choice([4, 10, 20]), "chain.ms": between(20, 500)},
         {"min.entries": between(500, 20000)},

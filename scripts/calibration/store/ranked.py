@@ -106,7 +106,7 @@ def main() -> None:
         (DATA / "ballast").write_bytes(b"x" * (int(OPTIONS["disk.mib"]) << 20))
     ranked = RankedServer()
     ranked.recover()
-    asyncio.run(server.serve(ranked))
+    asyncio.run(server.serve(ranked, None))
 
 
 if __name__ == "__main__":

@@ -44,6 +44,11 @@ server:
     - every=100000000
     - keeps=all
     - workers=1
+    - merge.every=1
+    - min.entries=0
+    - slow.percent=0
+    - reachable=always
+    - retain=0
   lists:
     peers: {of: others, each: "{peer.addr}={peer:6379}"}
   # The files that stand in for the network between the servers, and the truth. The dial `lose` decides what a power loss takes.

@@ -32,7 +32,8 @@ REFUSED = b"-REFUSED not the leader\r\n"
 
 
 def seconds(dial: str) -> float:
-    return int(OPTIONS[dial]) / (1e6 if dial.endswith(".us") else 1e3)
+    """Returns a time that a dial sets. The ranked store leaves out the dials that it does not use."""
+    return int(OPTIONS.get(dial, 0)) / (1e6 if dial.endswith(".us") else 1e3)
 
 
 def process_age_s() -> float:
@@ -272,7 +273,7 @@ class Server:
                 _, writer = await asyncio.wait_for(asyncio.open_connection(peer, PORT), 5 * TICK_S)
                 writer.close()
                 self.reached_peer_at = time.monotonic()
-            except (OSError, asyncio.TimeoutError):
+            except OSError:
                 pass
             await asyncio.sleep(3 * TICK_S)
 
@@ -346,7 +347,7 @@ def listen() -> socket.socket:
     return socket.create_server((ADDRESS, PORT), backlog=1024)
 
 
-async def serve(server: Server, early: "socket.socket | None") -> None:
+async def serve(server: Server, early: socket.socket | None) -> None:
     listener = await asyncio.start_server(server.serve, sock=early or listen(), backlog=1024)
     await asyncio.gather(
         listener.serve_forever(),
