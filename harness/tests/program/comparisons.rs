@@ -13,7 +13,7 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 const BROKEN: &str = "{system: broken, port: 1, server: {start: [sh, -c, 'echo out of order; exit 1']}, \
-    operations: {read: {get: /, value: text}, write: {put: /, body: '{value}'}, cas: {post: /}, append: {post: /}, list: {get: /, value: json}}}";
+    operations: {read: {get: /, value: text}, write: {put: /, body: '{value}'}, cas: {post: '/{to}'}, append: {post: '/{value}'}, list: {get: /, value: json}}}";
 
 #[test]
 fn a_killed_comparison_resumes_and_a_store_that_does_not_start_keeps_its_column() {

@@ -179,7 +179,7 @@ fn what_would_be_ignored_or_misread_gets_one_warning() {
         assert_stderr(&sandbox, line, 0, expected);
     }
     let unsupported = "test --system store.yaml --workload ledger,register --plan";
-    assert_stderr(&sandbox, unsupported, 254, "cas");
+    assert_stderr(&sandbox, unsupported, 254, "does not support the `cas`");
     assert_eq!(run(&sandbox, "test --check-time 300s --plan", 0).1, "");
     let suite = plan(&sandbox, "suite varied.yaml --set checkpoint.every=1");
     assert_eq!(

@@ -40,7 +40,7 @@ fn a_description_error_has_its_location_and_the_allowed_values() {
         ),
         (
             "operations: {read: {get: /, ok: {code: 200}}}",
-            "`code` is not a response selector",
+            "`code`: it is not a response selector",
         ),
         (
             "settings: {x: {default: 5, to: 4, help: h}}",
