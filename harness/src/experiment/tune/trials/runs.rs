@@ -12,6 +12,8 @@ use std::time::{Duration, Instant};
 use systems::System;
 
 const WARM_UP: Duration = Duration::from_millis(700);
+/// Each client of a client program first connects and creates its tables, so few operations succeed in the first second.
+const PROGRAM_WARM_UP: Duration = Duration::from_secs(3);
 /// The warm-up of a slow store has time for this multiple of the operations that a verdict needs.
 const MIN_OPS_MARGIN: f64 = 1.5;
 /// The longest wait for the latencies to return to their level after a recovery. A busy machine would always use up a sweep's.
@@ -98,7 +100,14 @@ impl Trials<'_> {
         // A slow store serves few operations before its fault, and its clients need longer to come back.
         let base = &self.engine.base;
         let scale = base.fault_time_scale.unwrap_or(1);
-        let mut warm_up = WARM_UP;
+        let has_programs = self
+            .checked(BASELINE)
+            .is_ok_and(|current| current.system.properties().clients_are_programs);
+        let mut warm_up = if has_programs {
+            PROGRAM_WARM_UP
+        } else {
+            WARM_UP
+        };
         if scale > 1 && base.rate > 0 {
             let enough_s = MIN_OPS_MARGIN * base.min_ops as f64 / base.rate as f64;
             warm_up = warm_up.max(Duration::from_secs_f64(enough_s));
