@@ -63,6 +63,8 @@ class Http(BaseHTTPRequestHandler):
             request = json.loads(body)
             if request["seq"] > last_requests.get(request["client"], 0):
                 last_requests[request["client"]], values[key] = request["seq"], request["value"]
+        elif dialect == "late":
+            threading.Timer(0.7, values.__setitem__, (key, body)).start()
         elif dialect in ("plain", "tagged", "guarded"):
             values[key] = body
         else:

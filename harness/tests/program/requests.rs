@@ -183,6 +183,21 @@ fn a_wrong_selector_is_named_by_a_trial_and_a_test_suggests_one() {
 }
 
 #[test]
+fn a_trial_does_not_blame_a_selector_for_a_write_that_is_applied_late() {
+    if !has(&["python3"]) {
+        return;
+    }
+    let _permit = cluster_permit();
+    let sandbox = described(ALONE, &[READ, &WRITE.replace("plain", "late")], "");
+    let (code, output) = run(&sandbox, "system try store.yaml");
+    assert!(
+        code == 1 && output.contains("the store serves stale reads"),
+        "{output}"
+    );
+    assert!(!output.contains("selects nothing"), "{output}");
+}
+
+#[test]
 fn servers_start_in_order_on_their_own_ports_and_form_a_cluster_in_steps() {
     if !has(&["python3"]) {
         return;

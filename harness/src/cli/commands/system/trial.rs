@@ -212,8 +212,16 @@ impl Trial {
         for op in self.ops.clone() {
             let expected = self.store.apply(&op);
             let (outcome, lines) = client.trace(&op, self.deadline()).await;
-            let mismatch = compare(&op, &outcome, &expected)
-                .map(|mismatch| self.with_likely_cause(mismatch, &op, &outcome));
+            let mut mismatch = compare(&op, &outcome, &expected);
+            if let Some(wrong) = &mut mismatch {
+                *wrong = match self
+                    .staleness(client.as_mut(), &op, &outcome, &expected)
+                    .await
+                {
+                    Some(stale) => format!("{wrong}. {stale}"),
+                    None => self.with_likely_cause(wrong.clone(), &op, &outcome),
+                };
+            }
             if mismatch.is_some() && !op.is_read_only() {
                 self.keys_in_doubt.extend(op.key().cloned());
             }
@@ -235,6 +243,32 @@ impl Trial {
         self.try_procedures().await?;
         self.report_gaps(&gaps);
         Ok(())
+    }
+
+    /// Repeats a read that has returned a wrong value, and says so if the right one follows. Then neither the description nor a
+    /// loss is the cause.
+    async fn staleness(
+        &self,
+        client: &mut dyn Client,
+        read: &Op,
+        outcome: &Outcome,
+        expected: &std::result::Result<checker::Ret, checker::Reason>,
+    ) -> Option<String> {
+        if !read.is_read_only() || !matches!(outcome, Outcome::Ok(_)) {
+            return None;
+        }
+        let started_at = Instant::now();
+        while started_at.elapsed() < REPLICATION_TIMEOUT {
+            tokio::time::sleep(RETRY_PAUSE).await;
+            let repeated = client.invoke(read, self.deadline()).await;
+            if matches!(repeated, Outcome::Ok(_)) && compare(read, &repeated, expected).is_none() {
+                let delay_s = started_at.elapsed().as_secs_f64();
+                return Some(format!(
+                    "It returned the right value {delay_s:.1} s later, so the store serves stale reads, which a test will report"
+                ));
+            }
+        }
+        None
     }
 
     /// Reads the last write from the other servers. They may refuse the read, but must not return a wrong value.
@@ -442,8 +476,17 @@ impl Trial {
             let (outcome, lines) = client.trace(op, self.deadline()).await;
             let is_excused = self.may_lose_at_kill() && matches!(outcome, Outcome::Ok(_));
             let mismatch = compare(op, &outcome, &expected).filter(|_| !is_excused);
+            let stale = match mismatch {
+                Some(_) => {
+                    self.staleness(client.as_mut(), op, &outcome, &expected)
+                        .await
+                }
+                None => None,
+            };
             let mismatch = mismatch.map(|mismatch| {
-                if op.key().is_some_and(|key| self.keys_in_doubt.contains(key)) {
+                if let Some(stale) = stale {
+                    format!("{mismatch}. {stale}")
+                } else if op.key().is_some_and(|key| self.keys_in_doubt.contains(key)) {
                     format!("{mismatch}, but a write of this key had already gone wrong")
                 } else if matches!(outcome, Outcome::Ok(_)) {
                     format!("{mismatch}: the {event} lost the data")
