@@ -29,6 +29,7 @@ mod endpoints;
 pub mod environments;
 pub mod files;
 pub mod loopback;
+mod memory_file;
 pub mod netns;
 pub mod owned;
 pub mod page_cache;
@@ -77,7 +78,7 @@ pub enum Error {
 /// nodes.
 const STAGE_VARIABLE: &str = "TESTBED_STAGE";
 
-pub type Result<T> = std::result::Result<T, Error>;
+pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 /// A program to run on a node.
 #[derive(Clone, Debug)]

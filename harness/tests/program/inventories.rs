@@ -25,13 +25,8 @@ fn an_ssh_configuration_is_read_as_ssh_reads_it() {
         return;
     }
     let usual = ["a (u@a.invalid:22)", "b (u@b.invalid:22)"];
-    let through_gate = usual.map(|machine| format!("{machine} through gate (u@gate.invalid:2222)"));
-    let through_command = usual.map(|machine| {
-        format!(
-            "{machine} through `ssh -W {}.invalid:22 gate`",
-            &machine[..1]
-        )
-    });
+    let through_gate = usual.map(|machine| format!("{machine} through gate"));
+    let through_command = usual.map(|machine| format!("{machine} through `ssh -W %h:%p gate`"));
     let usual = usual.map(str::to_owned);
     for (hosts, expected) in [
         (
@@ -92,5 +87,5 @@ fn a_plain_list_has_a_host_in_each_line() {
 #[test]
 fn another_format_is_refused_with_those_that_work() {
     let error = machines(b"[etcd]\ndb1 ansible_host=192.0.2.1\n").unwrap_err();
-    assert!(error.contains("hosts: [{host: "), "{error}");
+    assert!(error.contains("hosts: [192.0.2.11]"), "{error}");
 }

@@ -87,34 +87,7 @@ impl Deployment {
             env: Some(env.clone()),
             ..State::default()
         };
-        if self.installation.is_remote && self.installation.version.get().is_none() {
-            let version = self.versions(env.as_ref()).await;
-            self.installation.version.get_or_init(|| version);
-        }
         Ok(())
-    }
-
-    /// Returns the version that all nodes run, or a list by node if they differ.
-    async fn versions(&self, env: &dyn Environment) -> Option<String> {
-        let queries = env
-            .nodes()
-            .iter()
-            .map(|node| async { Some((node.id(), self.on(node.id()).ok()?.version().await?)) });
-        let versions = Vec::from_iter(
-            futures::future::join_all(queries)
-                .await
-                .into_iter()
-                .flatten(),
-        );
-        let (_, first) = versions.first()?;
-        let by_node = versions
-            .iter()
-            .map(|(node, version)| format!("{node}: {version}"));
-        Some(if versions.iter().all(|(_, version)| version == first) {
-            first.clone()
-        } else {
-            Vec::from_iter(by_node).join("; ")
-        })
     }
 
     pub fn env(&self) -> Result<Arc<dyn Environment>> {

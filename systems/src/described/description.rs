@@ -43,7 +43,7 @@ pub struct Description {
     /// A one-line summary, for `shakedown list`.
     #[serde(default)]
     pub about: String,
-    /// The versions that the description was tested with.
+    /// The versions that the description was tested with. On other machines, a store must be at least as new as the first.
     pub written_for: Option<String>,
     /// The Debian package that provides the store's programs.
     pub package: Option<String>,
@@ -239,23 +239,8 @@ impl Server {
 
     /// Returns the `retained-entries-since` entry that applies to a server that prints this version line.
     pub(super) fn retained_entries_for(&self, version: &str) -> Option<u64> {
-        for_version(&self.retained_entries_since, version).copied()
+        super::versions::for_version(&self.retained_entries_since, version).copied()
     }
-}
-
-/// Returns the entry of the highest version that is not above the one in a server's version line.
-pub(super) fn for_version<'a, T>(since: &'a BTreeMap<String, T>, version: &str) -> Option<&'a T> {
-    let numbers = |word: &str| -> Vec<u64> {
-        word.split('.')
-            .map_while(|number| number.parse().ok())
-            .collect()
-    };
-    let tokens = version.split(|c: char| c != '.' && !c.is_ascii_digit());
-    let version = tokens.map(numbers).find(|numbers| numbers.len() > 1)?;
-    let all = since.iter().map(|(since, entry)| (numbers(since), entry));
-    all.filter(|(since, _)| !since.is_empty() && *since <= version)
-        .max_by(|a, b| a.0.cmp(&b.0))
-        .map(|(_, entry)| entry)
 }
 
 /// The requests of one operation.

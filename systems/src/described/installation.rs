@@ -30,6 +30,8 @@ pub struct Installation {
     client_files: BTreeSet<PathBuf>,
     /// The version that the store reported.
     pub version: OnceLock<Option<String>>,
+    /// This machine's server program, if the one on the nodes is too old.
+    replacement: Mutex<Option<PathBuf>>,
     remote_paths: Mutex<BTreeMap<NodeId, RemotePaths>>,
 }
 
@@ -39,6 +41,8 @@ pub struct RemotePaths {
     pub root: Option<PathBuf>,
     /// The directory under which uploaded files keep their local absolute paths.
     pub files: Option<PathBuf>,
+    /// The directory of the program that replaces an installed one.
+    pub programs: Option<PathBuf>,
     /// The `shakedown` binary, which Maelstrom programs and libraries need.
     pub shakedown: Option<PathBuf>,
 }
@@ -183,6 +187,23 @@ impl Installation {
         Ok(tree)
     }
 
+    /// Makes every further upload include a program, which then comes first in the search path of the nodes.
+    pub fn replace_program(&self, program: PathBuf) {
+        *self.replacement.lock() = Some(program);
+    }
+
+    /// Returns a directory with the replacing program, and its hash.
+    fn replacement(&self) -> io::Result<Option<(Arc<Tree>, String)>> {
+        let Some(program) = self.replacement.lock().clone() else {
+            return Ok(None);
+        };
+        let name = program.file_name().unwrap_or_default();
+        let mut tree = Tree::default();
+        tree.add(Path::new(name), &program)?;
+        let sha256 = tree.sha256()?;
+        Ok(Some((Arc::new(tree), sha256)))
+    }
+
     /// Uploads the image and the files that remote machines lack.
     pub async fn upload(&self, description: &Description, nodes: &[Arc<dyn Node>]) -> Result<()> {
         if !self.is_remote {
@@ -195,6 +216,7 @@ impl Installation {
             .as_ref()
             .map(|image| Tree::from_path(&image.root).map(Arc::new));
         let root = &root.transpose().map_err(unreadable)?;
+        let replacement = &self.replacement().map_err(unreadable)?;
         let uploads = nodes.iter().map(|node| async move {
             let mut remote_paths = RemotePaths::default();
             if let (Some(image), Some(root)) = (&self.image, root) {
@@ -203,6 +225,10 @@ impl Installation {
             }
             if !self.files.is_empty() {
                 remote_paths.files = Some(node.install_tree("files", sha256, files.clone()).await?);
+            }
+            if let Some((tree, sha256)) = replacement {
+                let uploaded = node.install_tree("programs", sha256, tree.clone());
+                remote_paths.programs = Some(uploaded.await?);
             }
             if description.maelstrom.is_some() || description.is_library() {
                 let own = std::env::current_exe().map_err(unreadable)?;

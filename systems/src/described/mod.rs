@@ -72,6 +72,7 @@ mod text_protocol;
 mod tls;
 mod trade_offs;
 mod tuning;
+mod versions;
 mod when;
 
 pub use description::{BackgroundWork, Description, LogRules, Settings};
@@ -332,6 +333,7 @@ impl System for Described {
             }
         }
         self.deployment.begin(env.clone()).await?;
+        self.check_versions(env.as_ref()).await?;
         self.set_up_tls().await?;
         self.serve_bucket(env.as_ref()).await?;
         if let Some(dir) = env.client_dir() {

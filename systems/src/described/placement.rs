@@ -44,7 +44,11 @@ impl NodeContext {
         let (description, installation) =
             (self.deployment.description, &self.deployment.installation);
         let Some(image) = &installation.image else {
-            let script = set_path(&description.server.paths) + r#"exec "$0" "$@""#;
+            let uploaded = installation.remote_paths(self.node.id()).programs;
+            let uploaded = uploaded.map(|dir| dir.display().to_string());
+            let paths =
+                Vec::from_iter(uploaded.into_iter().chain(description.server.paths.clone()));
+            let script = set_path(&paths) + r#"exec "$0" "$@""#;
             let shell = installation
                 .is_remote
                 .then(|| ["/bin/sh".into(), "-c".into(), script]);
@@ -160,15 +164,19 @@ impl NodeContext {
         )
     }
 
-    /// Returns the version that the store reports on this node.
-    pub(super) async fn version(&self) -> Option<String> {
-        let argv = self.command(
-            &self.deployment.description.server.version,
-            "server.version",
-        );
-        let argv = self
-            .in_context(argv.ok().filter(|argv| !argv.is_empty())?, None)
+    /// Returns the version that the store reports on this node. `program` is the server program.
+    pub(super) async fn version(&self, program: &Path) -> Option<String> {
+        let description = self.deployment.description;
+        let mut argv = self
+            .command(&description.server.version, "server.version")
             .ok()?;
+        let server_program = description.server_program(&self.deployment.settings.lock());
+        if Some(argv.first()?) == server_program.as_ref()
+            && self.deployment.installation.files.contains(program)
+        {
+            argv[0] = self.path_on_node(program).display().to_string();
+        }
+        let argv = self.in_context(argv, None).ok()?;
         let file = self.node.dir().join("version");
         let script = ["/bin/sh", "-c", r#""$@" > "$0""#, file.to_str()?].map(str::to_owned);
         self.run_on_host(&[&script, &argv[..]].concat(), "version")

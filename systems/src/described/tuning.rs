@@ -7,11 +7,12 @@ mod pipeline;
 mod pool;
 
 use super::body::Body;
-use super::description::{Setting, for_version};
+use super::description::Setting;
 use super::request::Request;
 use super::response::plain;
 use super::steps::{self, Steps};
 use super::template::{Check, Placeholder, Resolver, Template, fill_all};
+use super::versions::for_version;
 use super::{Described, NodeContext, operations, redis};
 use crate::backups::Backup;
 use crate::{BulkWrites, Error, LogFiles, Result, Tunable};

@@ -10,6 +10,14 @@ use std::os::unix::process::CommandExt;
 use std::process::Command;
 use std::sync::Arc;
 
+/// Makes the program lead its own session, so that it can neither prompt on the terminal nor get its signals.
+pub(crate) fn detach_from_terminal(command: &mut Command) {
+    // SAFETY: the hook makes one system call, which is async-signal-safe.
+    unsafe {
+        command.pre_exec(|| Ok(setsid().map(drop)?));
+    }
+}
+
 /// Makes the program lead its own session and process group, and receive SIGKILL when the spawning thread exits.
 pub(super) fn tie_to_parent(command: &mut Command, confinement: Option<Arc<Confinement>>) {
     let parent = getpid();

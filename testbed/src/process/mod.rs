@@ -27,6 +27,7 @@ pub mod stat;
 mod syncs;
 pub mod usage;
 
+pub(crate) use child::detach_from_terminal;
 pub(crate) use confine::Confinement;
 pub use exits::exit_status;
 pub use foreign::terminate_foreign;

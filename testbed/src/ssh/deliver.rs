@@ -1,6 +1,6 @@
 //! Uploads programs to remote machines, skipping those whose content is already there, and runs the agent's commands.
 
-use super::session::Shell;
+use super::session::{Shell, Started};
 use super::upload::Upload;
 use super::{AGENT_IDLE_TIMEOUT, base_dir};
 use crate::Result;
@@ -46,15 +46,13 @@ impl Shell {
 
     /// Uploads a tree, which the agent unpacks into a directory. Blocks.
     pub fn deliver_tree(&self, agent: &Path, tree: &Tree, remote_path: &Path) -> Result<()> {
-        // The agent prints nothing while it waits for its disk.
-        self.session
-            .set_timeout(super::WORK_TIMEOUT.as_millis() as u32);
         let command = self.as_root(&format!(
             "{} receive {}",
             quoted(agent),
             quoted(remote_path)
         ));
-        let outcome = self.feed(&command, |to| tree.pack(to))?;
+        // The agent prints nothing while it waits for its disk.
+        let outcome = self.feed(&command, &|to| tree.pack(to), super::WORK_TIMEOUT)?;
         self.output("cannot upload the files", outcome).map(drop)
     }
 
@@ -71,7 +69,7 @@ impl Shell {
     }
 
     /// Starts the command that connects to the agent of a run.
-    pub fn attach(&self, agent: &Path, run: &str) -> Result<ssh2::Channel> {
+    pub fn attach(self, agent: &Path, run: &str) -> Result<Started> {
         let command = format!(
             "{} attach --base {} --run {} --idle-timeout {}s{}",
             quoted(agent),
@@ -84,15 +82,8 @@ impl Shell {
     }
 
     /// Starts the machine's end of a tunnel to its own address.
-    pub fn tunnel(&self, agent: &Path, address: IpAddr) -> Result<ssh2::Channel> {
+    pub fn tunnel(self, agent: &Path, address: IpAddr) -> Result<Started> {
         self.start_agent(&format!("{} tunnel {address}", quoted(agent)))
-    }
-
-    fn start_agent(&self, command: &str) -> Result<ssh2::Channel> {
-        let failed = |error| self.failed("cannot start the agent", error);
-        let mut channel = self.session.channel_session().map_err(failed)?;
-        channel.exec(&self.as_root(command)).map_err(failed)?;
-        Ok(channel)
     }
 
     /// Ends what an earlier controller has left of a run with the same name, such as a resumed experiment's. Its agent would
@@ -125,13 +116,10 @@ impl Shell {
                 base_dir::refusal(&self.login.dir, &obstacle),
             ));
         }
-        // The command waits for agents to kill their processes.
-        let timeout = self.session.timeout();
-        self.session.set_timeout(HEAL_TIMEOUT.as_millis() as u32);
         let (agent, keep_flag) = (shell::quoted(&agent), keep_flag(&self.login));
         let heal = self.as_root(&format!("{agent} heal --base {base}{keep_flag}"));
-        let outcome = self.run(&heal)?;
-        self.session.set_timeout(timeout);
+        // The command waits for agents to kill their processes.
+        let outcome = self.run_slow(&heal, HEAL_TIMEOUT)?;
         self.output("cleanup failed", outcome).map(Some)
     }
 }

@@ -13,7 +13,13 @@ if [ ! -e $policy ]; then
     printf '#!/bin/sh\nexit 101\n' > $policy && chmod +x $policy
 fi
 export DEBIAN_FRONTEND=noninteractive
-{ apt-get update -q && apt-get install -q -y --no-install-recommends -- "$@"; } > "$log" 2>&1
+# Automatic updates hold apt's locks for a while after a boot. Only `install` can wait for its lock, so `update` is repeated.
+deadline=$(($(date +%s) + 240))
+until LC_ALL=C apt-get update -q > "$log" 2>&1; do
+    grep -q 'Could not get lock' "$log" && [ "$(date +%s)" -lt $deadline ] || break
+    sleep 2
+done
+apt-get install -q -y --no-install-recommends -o DPkg::Lock::Timeout=240 -- "$@" >> "$log" 2>&1
 status=$?
 [ $status = 0 ] || tail -n 5 "$log" >&2
 rm -f "$log"
@@ -26,14 +32,14 @@ exit $status
 impl Shell {
     /// Installs the packages in a list that is separated by spaces. Blocks.
     pub fn install(&self, packages: &str) -> Result<()> {
-        // The script prints nothing while it works.
-        self.session.set_timeout(WORK_TIMEOUT.as_millis() as u32);
         let command = format!(
             "{} sh {}",
             self.script(SCRIPT),
             text::shell::command(packages.split_whitespace())
         );
-        self.output(&format!("cannot install {packages}"), self.run(&command)?)
+        // The script prints nothing while it works.
+        let outcome = self.run_slow(&command, WORK_TIMEOUT)?;
+        self.output(&format!("cannot install {packages}"), outcome)
             .map(drop)
     }
 }

@@ -1,29 +1,30 @@
 //! Remote machines that are reached over ssh.
 //!
-//! `transport` connects, `session` logs in, `pump` relays the traffic to and from an agent, and `preflight` checks a machine
-//! before anything is changed on it. Requires the feature `ssh`, which links libssh2.
+//! `session` logs in, with the user's own `ssh` (`openssh`) or with libssh2 (`built_in`). `preflight` checks a machine before anything is
+//! changed on it, and `deliver` uploads and starts the agent.
 
 mod base_dir;
 mod builds;
+mod built_in;
 mod deliver;
 mod install;
-mod known_hosts;
+mod openssh;
 mod preflight;
-mod pump;
 mod session;
-mod transport;
 mod upload;
+
+pub(crate) use built_in::suffice;
 
 use crate::process::lock;
 use crate::remote::inventory::{Login, Machine};
 use crate::remote::requirements::Requirements;
-use crate::remote::{Host, Member, Remote, RemoteStderr, Stream};
+use crate::remote::{Host, Member, Remote, Stream};
 use crate::tree::Tree;
 use crate::{Error, Result};
 use async_trait::async_trait;
 use builds::BuildTarget;
 use futures::future::join_all;
-use session::Shell;
+use session::{Shell, Started};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -148,7 +149,7 @@ fn choose_route(machine: &mut Machine, info: &preflight::MachineInfo) -> Result<
     } = &machine.login;
     let found = info
         .own_address
-        .or(info.dialled)
+        .or(info.dialled.first().copied())
         .filter(|address| !address.is_loopback());
     let address = given.or(found).ok_or_else(|| {
         Error::Unsupported(format!(
@@ -156,7 +157,7 @@ fn choose_route(machine: &mut Machine, info: &preflight::MachineInfo) -> Result<
         ))
     })?;
     // An address that the user has given may be on a second network of the controller, as with Vagrant.
-    let is_translated = given.is_none() && info.dialled != Some(address);
+    let is_translated = given.is_none() && !info.dialled.contains(&address);
     if machine.proxy.is_some() || is_translated {
         machine.tunnel.get_or_insert(true);
     }
@@ -164,9 +165,7 @@ fn choose_route(machine: &mut Machine, info: &preflight::MachineInfo) -> Result<
 }
 
 /// Returns the standard streams of a remote command.
-fn stream(shell: Shell, channel: ssh2::Channel) -> Result<Stream> {
-    let stderr = RemoteStderr::default();
-    let socket = pump::spawn(shell, channel, stderr.clone())?;
+fn stream(Started { socket, stderr }: Started) -> Result<Stream> {
     let (from, to) = socket
         .set_nonblocking(true)
         .and_then(|()| tokio::net::UnixStream::from_std(socket))
@@ -193,10 +192,9 @@ impl Host for SshHost {
                 }
             };
             *lock(&host.agent) = Some(agent.clone());
-            Ok((shell.attach(&agent.remote_path, &host.plan.run)?, shell))
+            shell.attach(&agent.remote_path, &host.plan.run)
         });
-        let (channel, shell) = attached.await?;
-        stream(shell, channel)
+        stream(attached.await?)
     }
 
     fn needs_tunnel(&self) -> Option<bool> {
@@ -205,13 +203,9 @@ impl Host for SshHost {
 
     async fn tunnel(&self) -> Result<Stream> {
         let started = self.with_session(|host, shell| {
-            Ok((
-                shell.tunnel(&host.agent().unwrap_or_default(), host.address)?,
-                shell,
-            ))
+            shell.tunnel(&host.agent().unwrap_or_default(), host.address)
         });
-        let (channel, shell) = started.await?;
-        stream(shell, channel)
+        stream(started.await?)
     }
 
     fn agent(&self) -> Option<PathBuf> {
@@ -330,7 +324,7 @@ fn build(login: &Login, build_target: &BuildTarget, program: &Path) -> Result<Pa
     })
 }
 
-/// Runs blocking ssh work on a new thread. libssh2 has no timeout for the ssh agent, which may prompt its user. In that
+/// Runs blocking ssh work on a new thread. `ssh` has no timeout for the ssh agent, which may prompt its user. In that
 /// case the thread is abandoned.
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T> + Send + 'static,

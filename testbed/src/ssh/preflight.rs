@@ -21,9 +21,9 @@ pub(super) struct MachineInfo {
     pub ssh_port: u16,
     /// The CPU architecture, as `uname -m` prints it.
     pub arch: String,
-    /// The address at which the login arrived, and the one that was dialled. They differ if the network translates addresses.
+    /// The address at which the login arrived, and those that may have been dialled. They differ if the network translates addresses.
     pub own_address: Option<IpAddr>,
-    pub dialled: Option<IpAddr>,
+    pub dialled: Vec<IpAddr>,
     /// The address from which the login came.
     pub client_address: Option<IpAddr>,
 }
@@ -72,7 +72,7 @@ pub(super) fn check(
         arch,
         own_address: address(2),
         client_address: address(0),
-        dialled: shell.dialled,
+        dialled: shell.dialled(),
     };
     if login.sudo {
         let outcome = shell.run("sudo -n true")?;
@@ -320,7 +320,7 @@ mod tests {
             user: "me".into(),
             directory: "/home/me".into(),
         };
-        read_machines("hosts: [{host: a.example}]", "hosts.yaml", &home)
+        read_machines("hosts: [me@a.example]", "hosts.yaml", &home, 1)
             .unwrap()
             .remove(0)
             .login

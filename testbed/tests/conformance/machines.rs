@@ -72,11 +72,10 @@ pub async fn open(
 ) -> Result<Arc<dyn Environment>, Box<dyn std::error::Error + Send + Sync>> {
     let lab = PathBuf::from(std::env::var_os("LAB").ok_or("LAB is not set")?);
     let text = std::fs::read_to_string(lab.join("hosts.yaml"))?;
-    let machines = inventory::read_machines(&text, "hosts.yaml", &Home::here())?;
-    let mut logins = Vec::from_iter(machines.into_iter().map(|machine| machine.login));
+    let mut machines = inventory::read_machines(&text, "hosts.yaml", &Home::here(), usize::MAX)?;
     // Otherwise, uploads take most of the time of each case.
-    for login in &mut logins {
-        login.keep_program = true;
+    for machine in &mut machines {
+        machine.login.keep_program = true;
     }
     let run = directory
         .file_name()
@@ -90,7 +89,6 @@ pub async fn open(
         name: "ssh",
         report: Arc::new(|line| println!("{line}")),
     };
-    let machines = logins.into_iter().map(Into::into).collect();
     Ok(testbed::ssh::open(machines, plan, Default::default()).await?)
 }
 

@@ -44,7 +44,9 @@ pub fn run(args: &Heal) -> Result<u8> {
 /// Cleans up remote machines. Their agents find and report the leftovers, which the local runs do not record.
 fn machines(name: &str, kind: EnvironmentKind, args: &Heal) -> Result<u8> {
     doctor::choose(kind).map_err(Failure::usage)?;
-    let listed = machines::list(name, args.inventory.as_deref(), &|line| eprintln!("{line}"))?;
+    let listed = machines::list(name, args.inventory.as_deref(), usize::MAX, &|line| {
+        eprintln!("{line}")
+    })?;
     let healed = session::runtime()?.block_on(machines::heal(listed));
     let clean = healed.iter().all(|(_, outcome)| match outcome {
         Ok(agent_report) => agent_report

@@ -84,7 +84,7 @@ fn describe(machine: &Machine) -> String {
 
 /// Returns the first `spec.nodes` machines of the inventory.
 fn select(name: &str, spec: &TestSpec, note: &dyn Fn(&str)) -> Result<Vec<Machine>> {
-    let listed = list(name, spec.inventory.as_deref(), note)?;
+    let listed = list(name, spec.inventory.as_deref(), spec.nodes, note)?;
     if listed.len() < spec.nodes {
         return Err(Failure::usage(format!(
             "nodes: {} are requested, but the inventory lists {}",
@@ -92,34 +92,35 @@ fn select(name: &str, spec: &TestSpec, note: &dyn Fn(&str)) -> Result<Vec<Machin
             listed.len()
         )));
     }
-    Ok(listed.into_iter().take(spec.nodes).collect())
+    Ok(listed)
 }
 
-/// Returns all machines of `ssh` or `vagrant`. `note` receives progress messages for slow steps.
+/// Returns the first `count` machines of `ssh` or `vagrant`. `note` receives progress messages for slow steps.
 pub(crate) fn list(
     name: &str,
     inventory: Option<&Path>,
+    count: usize,
     note: &dyn Fn(&str),
 ) -> Result<Vec<Machine>> {
     if name == "vagrant" {
-        return Ok(vagrant::logins(inventory, note)?
-            .into_iter()
-            .map(Machine::from)
-            .collect());
+        return vagrant::machines(inventory, count, note);
     }
     let path = inventory.ok_or_else(|| {
         Failure::usage("--env ssh: list the machines with --inventory FILE, or --hosts FILE")
     })?;
     let text = crate::spec::settings(path)?;
-    // A spec is validated for each of its variants, and resolving an ssh configuration starts a program for each host.
-    static LAST_READ: Mutex<Option<(String, Vec<Machine>)>> = Mutex::new(None);
+    // A spec is validated for each of its variants, and resolving an inventory starts a program for each host.
+    static LAST_READ: Mutex<Option<(String, usize, Vec<Machine>)>> = Mutex::new(None);
     let mut last_read = LAST_READ.lock();
-    if let Some((_, machines)) = last_read.as_ref().filter(|(last, _)| *last == text) {
+    if let Some((last_text, last_count, machines)) = &*last_read
+        && (last_text, *last_count) == (&text, count)
+    {
         return Ok(machines.clone());
     }
-    let machines = inventory::read_machines(&text, &path.display().to_string(), &Home::here())
-        .map_err(Failure::usage)?;
-    *last_read = Some((text, machines.clone()));
+    let origin = path.display().to_string();
+    let machines =
+        inventory::read_machines(&text, &origin, &Home::here(), count).map_err(Failure::usage)?;
+    *last_read = Some((text, count, machines.clone()));
     Ok(machines)
 }
 

@@ -8,7 +8,7 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
-use testbed::remote::inventory::{self, Home, Login};
+use testbed::remote::inventory::{self, Home, Machine};
 
 /// The default directory of the Vagrantfile, and the default prefix of its private network.
 const DEFAULT_DIRECTORY: &str = "vagrant";
@@ -42,9 +42,9 @@ pub fn directory(directory: Option<&Path>) -> Result<&Path> {
     }
 }
 
-/// Returns the logins of a Vagrantfile's machines. Machines that are not running are started, and are halted again
+/// Returns the first `count` machines of a Vagrantfile. Machines that are not running are started, and are halted again
 /// however this process exits.
-pub fn logins(path: Option<&Path>, note: &dyn Fn(&str)) -> Result<Vec<Login>> {
+pub fn machines(path: Option<&Path>, count: usize, note: &dyn Fn(&str)) -> Result<Vec<Machine>> {
     let dir = directory(path)?;
     let mut halt_process = HALT_PROCESS.lock();
     if halt_process.is_none() {
@@ -61,21 +61,22 @@ pub fn logins(path: Option<&Path>, note: &dyn Fn(&str)) -> Result<Vec<Login>> {
     }
     drop(halt_process);
     let config = run_vagrant(dir, &["ssh-config"], QUERY_TIMEOUT)?;
-    let mut logins = inventory::parse_ssh_config(&config, "vagrant ssh-config", &Home::here())
-        .map_err(Failure::usage)?;
+    let mut machines =
+        inventory::read_machines(&config, "vagrant ssh-config", &Home::here(), count)
+            .map_err(Failure::usage)?;
     // The ssh address may be a forwarded local port. Nodes reach each other at the addresses that the Vagrantfile
     // assigns.
     let network = std::env::var("SHAKEDOWN_NETWORK").unwrap_or_else(|_| DEFAULT_NETWORK.into());
-    for (at, login) in logins.iter_mut().enumerate() {
+    for (at, machine) in machines.iter_mut().enumerate() {
         let address = format!("{network}.{}", 11 + at);
         let address = address.parse().map_err(|_| {
             Failure::usage(format!(
                 "SHAKEDOWN_NETWORK: {network} is not an address prefix such as 192.168.61"
             ))
         })?;
-        login.address = Some(address);
+        machine.login.address = Some(address);
     }
-    Ok(logins)
+    Ok(machines)
 }
 
 /// Halts the machines that this process has started, and waits for that to finish.

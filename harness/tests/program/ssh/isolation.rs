@@ -91,8 +91,8 @@ impl Outsider {
 /// Opens an environment on all machines of the lab. The run always has the same name.
 fn open(runtime: &Runtime) -> Arc<dyn Environment> {
     let text = fs::read_to_string(lab().join("hosts.yaml")).unwrap();
-    let machines = inventory::read_machines(&text, "hosts.yaml", &Home::here()).unwrap();
-    let logins = Vec::from_iter(machines.into_iter().map(|machine| machine.login));
+    let machines =
+        inventory::read_machines(&text, "hosts.yaml", &Home::here(), usize::MAX).unwrap();
     let plan = testbed::ssh::SshRun {
         run: "same".into(),
         agent: Path::new(SHAKEDOWN).with_file_name("shakedown-agent"),
@@ -100,7 +100,6 @@ fn open(runtime: &Runtime) -> Arc<dyn Environment> {
         name: "ssh",
         report: Arc::new(|_| {}),
     };
-    let machines = logins.into_iter().map(Into::into).collect();
     runtime
         .block_on(testbed::ssh::open(machines, plan, Default::default()))
         .unwrap()

@@ -97,18 +97,11 @@ fn no_virtual_machines() -> Option<String> {
     if !release_build().is_file() {
         return Some("the release build is missing: cargo build --release".into());
     }
-    let needed = [
-        "qemu-system-x86_64",
-        "mmdebstrap",
-        "busybox",
-        "cpio",
-        "depmod",
-        "mke2fs",
-    ];
+    let needed = ["qemu-system-x86_64", "mmdebstrap", "mke2fs"];
     let missing = needed.into_iter().find(|program| !is_installed(program));
     missing.map(|program| {
         format!(
-            "{program} is missing: apt-get install qemu-system-x86 mmdebstrap busybox-static cpio kmod e2fsprogs"
+            "{program} is missing: apt-get install qemu-system-x86 mmdebstrap debian-archive-keyring e2fsprogs"
         )
     })
 }

@@ -7,6 +7,7 @@
 mod connectivity;
 mod isolation;
 mod lab;
+mod logins;
 mod stores;
 mod tunnels;
 
@@ -426,7 +427,7 @@ fn lacking() {
         &other,
         &[
             "n2 (root@10.77.0.12:22)",
-            "no key was accepted",
+            "other-key was not accepted",
             "authorized_keys",
         ],
     );
@@ -444,14 +445,17 @@ fn lacking() {
         &["n2 (", "its host key is not the one in", "ssh-keygen -f"],
     );
     std::fs::write(&wrong_known_hosts, "").unwrap();
-    assert_error(&changed, &["n2 (", "its host key is not in", "accept-new"]);
     assert_error(
-        "{host: 10.77.0.77}",
+        &changed,
+        &["n2 (", "Host key verification failed", "accept-new"],
+    );
+    assert_error(
+        "{host: 10.77.0.77, host_keys: ignore}",
         &["n2 (root@10.77.0.77:22)", "can't be reached"],
     );
     assert_error(
         "{host: 10.77.0.12, port: 23}",
-        &["n2 (root@10.77.0.12:23)", "can't be reached", "refused"],
+        &["n2 (root@10.77.0.12:23)", "refused"],
     );
     assert_error(
         "{host: 10.77.0.12, user: plain}",

@@ -295,3 +295,65 @@ fn cluster_exploration() {
         assert_eq!(machine.left(), "");
     }
 }
+
+#[test]
+fn a_store_that_is_too_old_is_replaced_or_refused() {
+    if has(&["python3"]) {
+        in_lab(3, "ssh::stores::old_store");
+    }
+}
+
+#[test]
+#[ignore = "runs inside a lab"]
+fn old_store() {
+    use std::os::unix::fs::PermissionsExt as _;
+    let server = std::fs::read_to_string(store("kv.py")).unwrap();
+    let release = |version: &str, precondition: &str| {
+        format!(
+            "#!/usr/bin/env python3\nimport os, sys\nassert {precondition}\n\
+             if '--version' in sys.argv: print('kvd {version}'); sys.exit()\n{server}"
+        )
+    };
+    let description = std::fs::read_to_string(store("kv.yaml")).unwrap();
+    let description = description.replace(
+        "  start: [./kv.py,",
+        "  version: [kvd, --version]\n  start: [kvd,",
+    );
+    let file = lab().join("kvd.yaml");
+    std::fs::write(&file, format!("written-for: '2.1'\n{description}")).unwrap();
+    let machines = lab::machines(3);
+    for (machine, version) in machines.iter().zip(["2.1.0", "2.0.9", "2.1.0"]) {
+        // These releases cannot serve, so a valid run has used the controller's.
+        machine.run(&format!(
+            "printf '#!/bin/sh\\necho kvd {version}\\n' > /usr/local/bin/kvd; chmod +x /usr/local/bin/kvd"
+        ));
+    }
+    let bin = lab().join("bin");
+    std::fs::create_dir_all(&bin).unwrap();
+    let test_with = |own: &str| {
+        std::fs::write(bin.join("kvd"), own).unwrap();
+        std::fs::set_permissions(bin.join("kvd"), std::fs::Permissions::from_mode(0o755)).unwrap();
+        let line = "test --env ssh --nodes 3 --time 3s --min-ops 10 --nemesis none --system";
+        let path = format!("{}:{}", bin.display(), std::env::var("PATH").unwrap());
+        let mut command = shakedown(&Vec::from_iter(line.split(' ').chain(file.to_str())));
+        let output = command.env("PATH", path).output().unwrap();
+        (output.status.success(), output_text(&output))
+    };
+    let only_here = format!("os.path.exists('{}')", file.display());
+    for (own, is_valid, expected) in [
+        (release("2.0.1", "True"), false, "no newer program"),
+        (release("2.2.0", &only_here), false, "does not run there"),
+        (release("2.2.0", "True"), true, "this machine's `kvd 2.2.0`"),
+    ] {
+        let (has_passed, text) = test_with(&own);
+        assert_eq!(has_passed, is_valid, "{text}");
+        assert!(
+            text.contains("n2 has `kvd 2.0.9`") && text.contains(expected),
+            "{text}"
+        );
+        for machine in &machines {
+            assert_eq!(machine.left(), "");
+        }
+    }
+    assert!(super::newest_report().contains("kvd 2.2.0"));
+}

@@ -221,7 +221,11 @@ impl Setting {
     /// Returns whether the installed programs allow the values under `draw`. `version` returns that of the store.
     pub(crate) fn can_be_drawn(&self, version: impl FnOnce() -> String) -> bool {
         let is_released = |since: &String| {
-            super::for_version(&BTreeMap::from([(since.clone(), ())]), &version()).is_some()
+            crate::described::versions::for_version(
+                &BTreeMap::from([(since.clone(), ())]),
+                &version(),
+            )
+            .is_some()
         };
         let is_installed = |name: &String| programs::find(name, Path::new("/"), &[]).is_some();
         self.draw_since.as_ref().is_none_or(is_released) && self.draw_needs.iter().all(is_installed)

@@ -3,10 +3,10 @@
 //! A libssh2 session that is blocked on a read cannot write, so the session is non-blocking. One thread polls both the
 //! session's socket and a socket pair that leads to the rest of the program.
 
-use super::session::Shell;
+use super::BuiltInConnection;
 use crate::process::lock;
 use crate::remote::RemoteStderr;
-use crate::{Error, Result};
+use crate::ssh::session::Started;
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use ssh2::{BlockDirections, Channel};
@@ -19,23 +19,28 @@ const POLL_TIMEOUT_MS: u16 = 1_000;
 /// Maximum number of bytes of the command's standard error that are kept.
 const MAX_STDERR_BYTES: usize = 4_000;
 
-/// Starts a thread that relays between the channel and the returned socket, until either side closes. `stderr` receives the
-/// command's standard error.
-pub(super) fn spawn(shell: Shell, channel: Channel, stderr: RemoteStderr) -> Result<UnixStream> {
-    let (local_end, relay_end) = UnixStream::pair().map_err(Error::io("create a socket pair"))?;
+/// Starts a thread that relays between the channel and the returned socket, until either side closes.
+pub(super) fn spawn(connection: BuiltInConnection, channel: Channel) -> io::Result<Started> {
+    let (socket, relay_end) = UnixStream::pair()?;
+    let stderr = RemoteStderr::default();
+    let shared = stderr.clone();
     std::thread::Builder::new()
-        .name(format!("ssh-{}", shell.login.node))
-        .spawn(move || run(&shell, channel, relay_end, &stderr))
-        .map_err(Error::io("start the thread of a connection"))?;
-    Ok(local_end)
+        .name("ssh".into())
+        .spawn(move || run(&connection, channel, relay_end, &shared))?;
+    Ok(Started { socket, stderr })
 }
 
-fn run(shell: &Shell, mut channel: Channel, mut program: UnixStream, stderr: &RemoteStderr) {
-    shell.session.set_blocking(false);
+fn run(
+    connection: &BuiltInConnection,
+    mut channel: Channel,
+    mut program: UnixStream,
+    stderr: &RemoteStderr,
+) {
+    connection.session.set_blocking(false);
     let mut errors = Vec::new();
     let outcome = program
         .set_nonblocking(true)
-        .and_then(|()| relay(shell, &mut channel, &mut program, &mut errors));
+        .and_then(|()| relay(connection, &mut channel, &mut program, &mut errors));
     // Store it before the program sees the end of the stream.
     *lock(stderr) = String::from_utf8_lossy(&errors).trim().to_owned();
     if let Err(error) = outcome {
@@ -86,7 +91,7 @@ impl Pending {
 }
 
 fn relay(
-    shell: &Shell,
+    connection: &BuiltInConnection,
     channel: &mut Channel,
     program: &mut UnixStream,
     errors: &mut Vec<u8>,
@@ -100,20 +105,20 @@ fn relay(
         made_progress |= outgoing.fill(program)?;
         made_progress |= outgoing.send(channel)?;
         if !made_progress {
-            wait(shell, program, &incoming, &outgoing)?;
+            wait(connection, program, &incoming, &outgoing)?;
         }
     }
 }
 
 /// Waits until one of the two sockets is ready.
 fn wait(
-    shell: &Shell,
+    connection: &BuiltInConnection,
     program: &UnixStream,
     incoming: &Pending,
     outgoing: &Pending,
 ) -> io::Result<()> {
     let wants_to_write = matches!(
-        shell.session.block_directions(),
+        connection.session.block_directions(),
         BlockDirections::Outbound | BlockDirections::Both
     );
     let mut network = PollFlags::POLLIN;
@@ -122,7 +127,7 @@ fn wait(
     local.set(PollFlags::POLLIN, outgoing.is_empty());
     local.set(PollFlags::POLLOUT, !incoming.is_empty());
     let mut poll_fds = [
-        PollFd::new(shell.socket.as_fd(), network),
+        PollFd::new(connection.socket.as_fd(), network),
         PollFd::new(program.as_fd(), local),
     ];
     match poll(&mut poll_fds, PollTimeout::from(POLL_TIMEOUT_MS)) {

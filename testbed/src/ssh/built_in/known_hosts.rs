@@ -3,16 +3,14 @@
 //! libssh2 supports neither patterns nor markers, and gives up at the first line that it cannot parse. It is therefore
 //! used only for hashed names.
 
-use crate::remote::inventory::is_among;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use ssh2::{CheckResult, KnownHostFileKind, Session};
+use wildmatch::WildMatch;
 
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct KnownKeys {
     pub keys: Vec<Vec<u8>>,
     pub revoked: Vec<Vec<u8>>,
-    /// Whether a certificate authority is listed for the machine. libssh2 cannot verify certificates.
-    pub has_authority: bool,
 }
 
 impl KnownKeys {
@@ -31,18 +29,27 @@ impl KnownKeys {
             let is_match = if names.starts_with('|') {
                 is_hash_of(names, &host.to_lowercase(), session)
             } else {
-                is_among(host, names.split(','))
+                is_among(host, names)
             };
             match marker {
                 _ if !is_match => {}
                 None => known.keys.push(key),
                 Some("@revoked") => known.revoked.push(key),
-                Some("@cert-authority") => known.has_authority = true,
                 Some(_) => {}
             }
         }
         known
     }
+}
+
+/// Returns whether a name matches one of these patterns (with `*` and `?`), and none of those negated by `!`.
+fn is_among(name: &str, patterns: &str) -> bool {
+    let name = name.to_ascii_lowercase();
+    let is_match = |pattern: &str| WildMatch::new(&pattern.to_ascii_lowercase()).matches(&name);
+    let mut negated = patterns
+        .split(',')
+        .filter_map(|pattern| pattern.strip_prefix('!'));
+    !negated.any(is_match) && patterns.split(',').any(is_match)
 }
 
 fn is_hash_of(hash: &str, host: &str, session: &Session) -> bool {
@@ -76,15 +83,11 @@ web.lab ssh-ed25519 not/base64!
         let session = Session::new().unwrap();
         let lookup = |host| {
             let known = KnownKeys::parse(text, host, &session);
-            (
-                known.keys.concat(),
-                known.revoked.concat(),
-                known.has_authority,
-            )
+            (known.keys.concat(), known.revoked.concat())
         };
-        assert_eq!(lookup("Web.lab"), (vec![1, 4], vec![3], false));
-        assert_eq!(lookup("db1.lab"), (vec![], vec![3], true));
-        assert_eq!(lookup("[db1.lab]:2222"), (vec![2], vec![], false));
-        assert_eq!(lookup("web.lab.example"), (vec![], vec![], false));
+        assert_eq!(lookup("Web.lab"), (vec![1, 4], vec![3]));
+        assert_eq!(lookup("db1.lab"), (vec![], vec![3]));
+        assert_eq!(lookup("[db1.lab]:2222"), (vec![2], vec![]));
+        assert_eq!(lookup("web.lab.example"), (vec![], vec![]));
     }
 }
