@@ -38,11 +38,22 @@ pub(crate) fn next(experiment: &Experiment, left_s: f64) -> Vec<Task> {
     let mut tasks = due(experiment);
     if experiment.budget_s.is_some() {
         tasks = within_time(experiment, tasks, left_s);
+        // In a shared run, these could use up the time before the tasks that the answer needs.
+        if !tasks.iter().all(|task| only_refines(experiment, task)) {
+            tasks.retain(|task| !only_refines(experiment, task));
+        }
     }
     if let Some(precision) = experiment.precision {
         tasks = by_need(experiment, tasks, precision);
     }
     tasks
+}
+
+/// Returns whether a task repeats an optional run of a fault to which no target applies.
+fn only_refines(experiment: &Experiment, task: &Task) -> bool {
+    let is_judged = |cell: &Cell| experiment.judged.contains(&cell.fault);
+    Level::new(experiment, task).is_repeated_run
+        && !experiment.cell(task.cell).is_some_and(is_judged)
 }
 
 /// Returns all tasks that remain, in order.
@@ -72,6 +83,13 @@ pub(crate) fn remaining_s(experiment: &Experiment) -> f64 {
         .iter()
         .map(|task| task_s(experiment, task))
         .sum()
+}
+
+/// Returns the expected time of the tasks that an answer still needs.
+pub(crate) fn required_s(experiment: &Experiment) -> f64 {
+    let due = due(experiment).into_iter();
+    let required = due.filter(|task| Level::new(experiment, task) == Level::REQUIRED);
+    required.map(|task| task_s(experiment, &task)).sum()
 }
 
 /// The position of a task in the queue.
@@ -207,7 +225,9 @@ fn deciding(experiment: &Experiment, planned: &[Task]) -> Vec<Task> {
         let wanted = match cell.wanted {
             // A reserve is needed only if no planned variant can decide.
             0 if count < MIN_SAMPLES && !planned.iter().any(|other| is_timed(other)) => MIN_SAMPLES,
-            _ if is_timed(cell) && count > 0 && !is_met(cell) => MAX_SAMPLES.min(count + 1),
+            _ if is_timed(cell) && count > 0 && !is_met(cell) => {
+                MAX_SAMPLES.min(count + cell.per_trial)
+            }
             _ => 0,
         };
         remaining(experiment, cell, wanted)
@@ -390,26 +410,31 @@ fn trial_s(experiment: &Experiment, task: &Task) -> f64 {
         .sum()
 }
 
-/// Returns the mean time of a cell's trials. Before the first, its estimate is corrected by how those of similar cells have held.
+/// Returns the mean time of a cell's trials. Before the first, its estimate is corrected by how those of other cells have held.
 fn expected_s(experiment: &Experiment, cell: &Cell) -> f64 {
-    let own = |cell: &Cell| {
-        mean(&Vec::from_iter(
-            experiment.trials_of(cell.number).map(|trial| trial.seconds),
-        ))
-    };
-    own(cell).unwrap_or_else(|| {
-        let similar = experiment
-            .cells
-            .iter()
-            .filter(|other| other.method == cell.method && other.estimate_s > 0.0);
-        let (measured, estimated): (Vec<f64>, Vec<f64>) = similar
-            .filter_map(|other| Some((own(other)?, other.estimate_s)))
-            .unzip();
-        cell.estimate_s
-            * mean(&measured)
-                .zip(mean(&estimated))
-                .map_or(1.0, |(measured, estimated)| measured / estimated)
-    })
+    if let Some(seconds) = measured_s(experiment, cell) {
+        return seconds;
+    }
+    let cells = experiment.cells.iter();
+    let similar = cells.clone().filter(|other| other.method == cell.method);
+    // A slow machine delays trials of every kind, but the speed of one kind says little about that of another.
+    let of_any_kind = || Some(slowdown(experiment, cells)?.max(1.0));
+    let factor = slowdown(experiment, similar).or_else(of_any_kind);
+    cell.estimate_s * factor.unwrap_or(1.0)
+}
+
+fn measured_s(experiment: &Experiment, cell: &Cell) -> Option<f64> {
+    let trials = experiment.trials_of(cell.number);
+    mean(&Vec::from_iter(trials.map(|trial| trial.seconds)))
+}
+
+/// Returns the factor by which the trials of these cells have exceeded their estimates, if they have had any.
+fn slowdown<'a>(experiment: &Experiment, cells: impl Iterator<Item = &'a Cell>) -> Option<f64> {
+    let (measured, estimated): (Vec<f64>, Vec<f64>) = cells
+        .filter(|cell| cell.estimate_s > 0.0)
+        .filter_map(|cell| Some((measured_s(experiment, cell)?, cell.estimate_s)))
+        .unzip();
+    Some(mean(&measured)? / mean(&estimated)?)
 }
 
 /// Keeps the tasks whose cells have not reached the precision, the least precise first. Controls are always kept.

@@ -279,11 +279,15 @@ class Server:
 
     async def keep_leadership(self) -> None:
         """Sends the heartbeats of a leader, or takes over when they have stopped."""
-        start = time.monotonic()
+        start = noted_at = time.monotonic()
         while not IS_ALONE:
             self.follow_log()
             self.checkpoint_if_due()
             now = time.monotonic()
+            if int(OPTIONS["min.entries"]) and now >= noted_at + 10 * TICK_S:
+                # A cluster's log is not in its data directories, so without a checkpoint a power loss would hit nothing.
+                (DATA / "applied").write_text(str(self.index))
+                noted_at = now
             last = self.shared(HEARTBEAT) or start
             is_isolated = OPTIONS["reachable"] == "network" and now - self.reached_peer_at > 10 * TICK_S
             if is_isolated:

@@ -245,3 +245,13 @@ fn a_setting_with_a_loop_of_snapshots_gets_no_further_trial() {
     experiment.trials.push(looped);
     assert_eq!(counts(&run(&mut experiment, 60.0, 10.0)), [3, 0, 3]);
 }
+
+#[test]
+fn repeats_that_no_target_needs_wait_for_the_required_runs() {
+    let mut experiment = tuning(Method::Run, 5.0);
+    experiment.cells[1].fault = Fault::Partition;
+    experiment.cells[2].fault = Fault::Partition;
+    let cells = run(&mut experiment, 600.0, 10.0);
+    assert_eq!(cells[..5], [1, 2, 3, 1, 1]);
+    assert_eq!(counts(&cells), [3, 3, 3]);
+}

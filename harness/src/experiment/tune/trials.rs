@@ -1,11 +1,12 @@
 //! Plans a tuning after a pilot, and measures the cells of its experiment.
 //!
 //! [`states`] and [`empty`] prepare the crash trials, [`ageing`] and [`crashes`] carry them out, and [`loss`] finds the worst moment. [`runs`] has
-//! the cells that need a checked cluster.
+//! the cells that need a checked cluster, and [`forecast`] corrects the plan's estimate.
 
 mod ageing;
 mod crashes;
 mod empty;
+pub(super) mod forecast;
 mod loss;
 mod runs;
 mod states;
@@ -70,6 +71,7 @@ pub(super) async fn run(
         bases: BTreeSet::new(),
         is_worst_before_sync: false,
         overruns: RefCell::default(),
+        announced: forecast::Announced::default(),
     };
     let ran = trials.run(experiment, start).await;
     let closed = trials.close().await;
@@ -104,6 +106,7 @@ struct Trials<'a> {
     /// Whether the store has been seen to lose most just before a sync.
     is_worst_before_sync: bool,
     overruns: RefCell<ageing::Overruns>,
+    announced: forecast::Announced,
 }
 
 impl Measure for Trials<'_> {
@@ -113,6 +116,11 @@ impl Measure for Trials<'_> {
         tasks: &[Task],
         until: Option<Instant>,
     ) -> Result<Option<Vec<Trial>>> {
+        if !self.is_quick
+            && let Some(news) = self.announced.update(forecast::Forecast::new(experiment))
+        {
+            self.note(&news);
+        }
         if experiment
             .cell(tasks[0].cell)
             .is_some_and(|cell| cell.method == Method::Crash)

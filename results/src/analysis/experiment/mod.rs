@@ -43,4 +43,4 @@ pub use prediction::Fit;
 pub use rejoin::Rejoin;
 pub use standings::{CheckCounts, Standing, Standings, StandingsRow};
 pub use summary::{COSTS, FaultResult, Row, Summary};
-pub use targets::{Doubt, Recoveries, TargetResult};
+pub use targets::{Doubt, MIN_FAILOVERS, Recoveries, TargetResult};

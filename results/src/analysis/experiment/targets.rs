@@ -13,6 +13,10 @@ use serde::Serialize;
 
 /// A target for a time lets one of this many recoveries take longer.
 const RECOVERIES_PER_MISS: usize = 20;
+/// A tuning needs this many failovers, with all intervals together, before they meet a target. A second round of an election is
+/// rare and far slower than the first, so the spread of a few samples does not show it. If every fourth failover is slow, this many
+/// miss it in 3 % of the tunings.
+pub const MIN_FAILOVERS: u32 = 12;
 /// Below this share of the user's write rate, a catch-up was not measured under the user's load.
 const MIN_LOAD_SHARE: f64 = 0.5;
 
@@ -53,6 +57,8 @@ pub enum Doubt {
     OtherIntervals,
     /// Restarts with a shorter interval were much slower, for a reason that may apply to this one too.
     ShorterIntervals,
+    /// Too few failovers were measured to show a rare slow one.
+    FewFailovers,
 }
 
 impl TargetResult {
@@ -158,6 +164,8 @@ impl Experiment {
             && self.has_stray_slow_failovers(variant, fault, limit)
         {
             result.doubt = Some(Doubt::OtherIntervals);
+        } else if result.status == TargetStatus::Met && self.lacks_failovers(variant, fault) {
+            result.doubt = Some(Doubt::FewFailovers);
         }
         if result.doubt.is_some() {
             result.status = TargetStatus::Undecided;
@@ -169,6 +177,16 @@ impl Experiment {
         let shares = self.readings(self.cells_with(variant, fault), Metric::LoadShare);
         let typical = Measurement::combine(&shares, median).value();
         typical.is_some_and(|share| share < MIN_LOAD_SHARE)
+    }
+
+    /// A sweep has the number of samples that its user has chosen.
+    fn lacks_failovers(&self, variant: usize, fault: Fault) -> bool {
+        let count = |other| {
+            self.readings(self.cells_with(other, fault), Metric::Rto)
+                .len()
+        };
+        let all: usize = self.other_intervals(variant).map(count).sum();
+        self.tuning.is_some() && Fault::FAILOVERS.contains(&fault) && all < MIN_FAILOVERS as usize
     }
 
     fn cells_with(&self, variant: usize, fault: Fault) -> impl Iterator<Item = &Cell> {

@@ -536,3 +536,21 @@ fn a_slow_failover_counts_against_all_intervals_unless_its_own_is_shown_to_be_th
         assert_eq!(Summary::new(&experiment).row(2).unwrap().status, expected);
     }
 }
+
+#[test]
+fn a_tuning_needs_twelve_quick_failovers_to_meet_its_target() {
+    for (variants, doubt) in [(3, Some(Doubt::FewFailovers)), (4, None)] {
+        let mut experiment = tuning(Some(5.0));
+        experiment.tuning = Some(Default::default());
+        experiment.judged.push(Fault::Partition);
+        for variant in 0..variants {
+            experiment.plant(variant, Fault::Partition, &[(Metric::Rto, 1.0)]);
+        }
+        let summary = Summary::new(&experiment);
+        let failover = &summary.row(2).unwrap().targets[1];
+        assert_eq!(
+            (failover.doubt, failover.status == Met),
+            (doubt, doubt.is_none())
+        );
+    }
+}

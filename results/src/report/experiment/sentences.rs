@@ -2,7 +2,7 @@
 
 use super::{Report, first_line};
 use crate::amounts::{count, listed, pluralize};
-use crate::analysis::experiment::{Doubt, MIN_SAMPLES, Outcome, Row, TargetResult};
+use crate::analysis::experiment::{Doubt, MIN_FAILOVERS, MIN_SAMPLES, Outcome, Row, TargetResult};
 use crate::records::conclusion::Status;
 use crate::records::experiment::{Fault, Metric};
 use crate::records::measurement::{Measurement, MissingReason, TargetStatus};
@@ -310,6 +310,11 @@ impl Report<'_> {
                 }
                 Some(Doubt::OtherIntervals) => {
                     return format!("{subject} was sometimes too slow with other intervals");
+                }
+                Some(Doubt::FewFailovers) => {
+                    return format!(
+                        "{subject} has fewer than {MIN_FAILOVERS} samples, so a rare slow one may have been missed"
+                    );
                 }
                 Some(Doubt::Shortfall) => {
                     return format!("{subject} was measured at less than half of your write rate");

@@ -3,12 +3,11 @@
 use super::planner::{Layout, Planner};
 use super::{AGEING_SHARE, CYCLES_TO_ALIGN, WATCHED_SHARE};
 use crate::experiment::crash::intervals::{MAX_CYCLE_SHARE, PACED_SHARE, is_time, target_log};
+use crate::experiment::tune::trials::forecast::minutes;
 use crate::run::replication::ENTRY_BYTES;
-use crate::spec::Span;
 use itertools::Itertools;
 use results::amounts::{count, size};
 use results::experiment::{Cell, Experiment, Fault, Method};
-use std::time::Duration;
 
 /// Assumed time that any restart takes.
 const RESTART_S: f64 = 0.5;
@@ -228,8 +227,6 @@ impl Planner<'_> {
                 experiment.deviations.join(", ")
             ));
         }
-        let minutes = |seconds: f64| Span(Duration::from_secs((seconds / 60.0).ceil() as u64 * 60));
-
         lines.push(format!(
             "  needs about {} of disk space, {} for an answer, and {} for everything",
             size(layout.disk_bytes),

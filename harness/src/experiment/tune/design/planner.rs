@@ -11,7 +11,7 @@ use crate::run::load::prefill::VALUE;
 use itertools::Itertools;
 use results::amounts::{size, two_digits};
 use results::experiment::{
-    BASELINE, Cell, Design, Experiment, Fault, MIN_SAMPLES, Method, TunePlan,
+    BASELINE, Cell, Design, Experiment, Fault, MIN_FAILOVERS, MIN_SAMPLES, Method, TunePlan,
 };
 use std::collections::BTreeMap;
 use systems::IntervalSetting;
@@ -360,7 +360,17 @@ impl Planner<'_> {
                     && fault.restarts()
                     && !fault.may_lose()
                     && self.experiment.judged.contains(&fault);
-                let per_trial = if is_judged_run { FAULTS_PER_RUN } else { 1 };
+                let is_required_failover = priority == 0
+                    && Fault::FAILOVERS.contains(&fault)
+                    && self.experiment.judged.contains(&fault)
+                    && self.experiment.targets.rto_s.is_some();
+                let per_trial = if is_judged_run {
+                    FAULTS_PER_RUN
+                } else if is_required_failover {
+                    MIN_FAILOVERS.div_ceil(MIN_SAMPLES * required.len() as u32)
+                } else {
+                    1
+                };
                 let wanted = match method {
                     _ if Some(variant) == reserve => 0,
                     Method::Check => 1,
