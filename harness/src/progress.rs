@@ -166,7 +166,7 @@ impl ProgressState {
         });
         parts.push(format!(
             "leader {}",
-            self.leader.as_deref().unwrap_or("none")
+            self.leader.as_deref().unwrap_or("unknown")
         ));
         parts.join("  ")
     }

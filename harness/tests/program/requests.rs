@@ -195,6 +195,11 @@ fn a_trial_does_not_blame_a_selector_for_a_write_that_is_applied_late() {
         "{output}"
     );
     assert!(!output.contains("selects nothing"), "{output}");
+    // That store keeps everything in memory.
+    assert!(
+        output.contains("no server has written to `{data}`"),
+        "{output}"
+    );
 }
 
 #[test]
@@ -244,4 +249,56 @@ fn etcd_is_checked_over_grpc_with_certificates_and_no_key_stays_in_the_run() {
         .current_dir(sandbox.dir.path())
         .output();
     assert_eq!(String::from_utf8_lossy(&found.unwrap().stdout), "");
+}
+
+#[test]
+fn a_trial_gives_each_server_its_own_network_as_a_test_does() {
+    if !has(&["python3"]) || !crate::faults::can_inject("partition") {
+        return;
+    }
+    let _permit = cluster_permit();
+    // On one network, the second server could not bind to all addresses, and no node's name would resolve.
+    for address in ["0.0.0.0:8080", "{node}:8080"] {
+        let server = JOINING.replace("'{addr:8080}', '{first:8080}'", &format!("'{address}'"));
+        let sandbox = described(&server, &[READ, WRITE], "");
+        let description = std::fs::read_to_string(sandbox.dir.path().join("store.yaml")).unwrap();
+        sandbox.write("store.yaml", &description.replace("nodes: 1", "nodes: 3"));
+        let (code, output) = run(&sandbox, "system try store.yaml");
+        assert!(
+            code != 255 && output.contains("3 servers, ready"),
+            "{output}"
+        );
+        assert!(!output.contains("is gone"), "{output}");
+    }
+}
+
+#[test]
+fn a_refused_variant_or_workload_names_one_that_works() {
+    if !has(&["python3"]) {
+        return;
+    }
+    let sandbox = described(ALONE, &[READ, WRITE], "");
+    let fault = "{kind: slow-link, variant: bandwidth, target: one, start_ms: 0, duration_ms: 1}";
+    sandbox.write("spec.yaml", &format!("schedule: [{fault}]"));
+    for (command, expected) in [
+        (
+            "test spec.yaml",
+            ["`bandwidth`", "slow-link has delay, jitter"],
+        ),
+        (
+            "test --system store.yaml --workload register",
+            ["`cas`", "use `register:cas=0`"],
+        ),
+    ] {
+        let (code, output) = run(&sandbox, &format!("{command} --plan"));
+        assert!(
+            code == 254 && expected.iter().all(|part| output.contains(part)),
+            "{output}"
+        );
+    }
+    let (code, output) = run(
+        &sandbox,
+        "test --system store.yaml --workload register:cas=0 --plan",
+    );
+    assert_eq!(code, 0, "{output}");
 }

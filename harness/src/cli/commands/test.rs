@@ -220,7 +220,7 @@ pub fn run(args: &Test) -> Result<u8> {
                 if run.results.is_wrong_before_faults && std::path::Path::new(&spec.system).is_file() {
                     let system = text::shell::quoted(&spec.system);
                     let advice = format!(
-                        "No fault had been injected yet, so first check that the description reads the responses correctly: \
+                        "No fault had been injected yet, so the description may misread the responses. If you have not done so, check it: \
                          shakedown system try {system}"
                     );
                     run.report.conclusions.insert(1, advice.into());

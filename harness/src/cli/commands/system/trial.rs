@@ -109,6 +109,7 @@ pub fn run(args: &Try) -> Result<u8> {
                 json: args.output.json,
                 lines: Vec::new(),
                 passed: true,
+                has_stale_reads: false,
                 untried: Vec::new(),
             },
         };
@@ -134,7 +135,7 @@ pub fn run(args: &Try) -> Result<u8> {
             Ok(trial_result) => trial_result,
             Err(code) => return Ok(teardown_result.map(|()| code)?),
         };
-        if trial_result.is_err() || !trial.report.passed {
+        if trial_result.is_err() || trial.report.has_failed() {
             let note = format!(
                 "logs and data are in {} until the next try",
                 directory.keep().display()
@@ -157,11 +158,16 @@ pub fn run(args: &Try) -> Result<u8> {
         args.output.print(&report.lines, || {
             if !report.passed {
                 println!("\nThe trial has failed: see the lines with WRONG.");
+            } else if report.has_stale_reads {
+                println!(
+                    "\nThe description reads the responses correctly, but the store serves stale reads, which a test will report. If the store \
+                     has an option for consistent reads, add it to the operations. Otherwise, see \"A store with stale reads\" in docs/your-store.md."
+                );
             } else if report.untried.is_empty() {
                 println!("\nAll checks passed.");
             }
         })?;
-        Ok(if report.passed { VALID } else { INVALID })
+        Ok(if report.has_failed() { INVALID } else { VALID })
     })
 }
 
@@ -212,16 +218,16 @@ impl Trial {
         for op in self.ops.clone() {
             let expected = self.store.apply(&op);
             let (outcome, lines) = client.trace(&op, self.deadline()).await;
-            let mut mismatch = compare(&op, &outcome, &expected);
-            if let Some(wrong) = &mut mismatch {
-                *wrong = match self
+            let mismatch = compare(&op, &outcome, &expected);
+            if let Some(wrong) = &mismatch
+                && let Some(delay) = self
                     .staleness(client.as_mut(), &op, &outcome, &expected)
                     .await
-                {
-                    Some(stale) => format!("{wrong}. {stale}"),
-                    None => self.with_likely_cause(wrong.clone(), &op, &outcome),
-                };
+            {
+                self.report.stale_read(&op, &outcome, &lines, wrong, delay);
+                continue;
             }
+            let mismatch = mismatch.map(|wrong| self.with_likely_cause(wrong, &op, &outcome));
             if mismatch.is_some() && !op.is_read_only() {
                 self.keys_in_doubt.extend(op.key().cloned());
             }
@@ -234,6 +240,7 @@ impl Trial {
         let gaps = self.gaps().await;
         self.try_rate(&node, spec).await?;
         self.try_storage(&node, client.as_mut()).await;
+        self.note_empty_data_directories().await;
         if count > 1 {
             self.try_without_majority(&node, client.as_mut()).await?;
         }
@@ -245,15 +252,15 @@ impl Trial {
         Ok(())
     }
 
-    /// Repeats a read that has returned a wrong value, and says so if the right one follows. Then neither the description nor a
-    /// loss is the cause.
+    /// Repeats a read that has returned a wrong value, and returns the time until the right one follows. Then neither the
+    /// description nor a loss is the cause.
     async fn staleness(
         &self,
         client: &mut dyn Client,
         read: &Op,
         outcome: &Outcome,
         expected: &std::result::Result<checker::Ret, checker::Reason>,
-    ) -> Option<String> {
+    ) -> Option<Duration> {
         if !read.is_read_only() || !matches!(outcome, Outcome::Ok(_)) {
             return None;
         }
@@ -262,10 +269,7 @@ impl Trial {
             tokio::time::sleep(RETRY_PAUSE).await;
             let repeated = client.invoke(read, self.deadline()).await;
             if matches!(repeated, Outcome::Ok(_)) && compare(read, &repeated, expected).is_none() {
-                let delay_s = started_at.elapsed().as_secs_f64();
-                return Some(format!(
-                    "It returned the right value {delay_s:.1} s later, so the store serves stale reads, which a test will report"
-                ));
+                return Some(started_at.elapsed());
             }
         }
         None
@@ -476,17 +480,16 @@ impl Trial {
             let (outcome, lines) = client.trace(op, self.deadline()).await;
             let is_excused = self.may_lose_at_kill() && matches!(outcome, Outcome::Ok(_));
             let mismatch = compare(op, &outcome, &expected).filter(|_| !is_excused);
-            let stale = match mismatch {
-                Some(_) => {
-                    self.staleness(client.as_mut(), op, &outcome, &expected)
-                        .await
-                }
-                None => None,
-            };
+            if let Some(wrong) = &mismatch
+                && let Some(delay) = self
+                    .staleness(client.as_mut(), op, &outcome, &expected)
+                    .await
+            {
+                self.report.stale_read(op, &outcome, &lines, wrong, delay);
+                continue;
+            }
             let mismatch = mismatch.map(|mismatch| {
-                if let Some(stale) = stale {
-                    format!("{mismatch}. {stale}")
-                } else if op.key().is_some_and(|key| self.keys_in_doubt.contains(key)) {
+                if op.key().is_some_and(|key| self.keys_in_doubt.contains(key)) {
                     format!("{mismatch}, but a write of this key had already gone wrong")
                 } else if matches!(outcome, Outcome::Ok(_)) {
                     format!("{mismatch}: the {event} lost the data")

@@ -5,6 +5,7 @@
 
 mod scenario;
 mod schedule;
+mod unsupported;
 
 use super::Case;
 use crate::investigate::shrink::search::invalid_checks;
@@ -89,7 +90,7 @@ fn description(case: &Case) -> Result<Value, String> {
     let sections = ["server", "operations", "local-reads"];
     if let Some(feature) = sections
         .iter()
-        .find_map(|section| unsupported_feature(&description[section]))
+        .find_map(|section| unsupported::feature(&description[section]))
     {
         return Err(format!("the script does not support `{feature}`"));
     }
@@ -105,43 +106,6 @@ fn description(case: &Case) -> Result<Value, String> {
         return Err(CANNOT_START.into());
     }
     Ok(description)
-}
-
-/// Returns a field, a placeholder, a selector or a filter in a part of a description that `replay.py` does not implement.
-fn unsupported_feature(part: &Value) -> Option<&'static str> {
-    const FIELDS: [&str; 6] = ["patch", "http", "grpc", "line", "form", "json"];
-    const IN_TEXT: [&str; 8] = [
-        "ordinal}",
-        "{peer.port}",
-        "{client",
-        "{seq",
-        "{target:",
-        "json.{",
-        "json.\"",
-        "|non-empty",
-    ];
-    const SELECTORS: [&str; 3] = ["word.", "header.", "message."];
-    let in_text = |text: &str| {
-        let selector = SELECTORS.into_iter().find(|start| text.starts_with(start));
-        selector.or(IN_TEXT.into_iter().find(|feature| text.contains(feature)))
-    };
-    match part {
-        Value::String(text) => in_text(text),
-        Value::Array(items) => items.iter().find_map(unsupported_feature),
-        Value::Object(fields) => fields.iter().find_map(|(name, field)| match name.as_str() {
-            // The keys of these are names and selectors, and not the fields of a request.
-            "body" | "ok" | "fail" | "is-leader" | "let" | "lists" | "files" | "helpers" => {
-                let keys = field.as_object().into_iter().flat_map(|map| map.keys());
-                let mut texts = keys.cloned().chain([field.to_string()]);
-                texts.find_map(|text| in_text(&text))
-            }
-            name => FIELDS
-                .into_iter()
-                .find(|known| *known == name)
-                .or_else(|| unsupported_feature(field)),
-        }),
-        _ => None,
-    }
 }
 
 /// Returns the requests and faults of the run, with their times.

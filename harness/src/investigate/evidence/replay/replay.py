@@ -28,8 +28,14 @@ HERE = Path(__file__).resolve().parent
 PLAN = json.loads((HERE / "replay.json").read_text(encoding="utf-8"))
 STORE, BESIDE = PLAN["description"], HERE / "run" / PLAN["beside"]
 SERVER = STORE["server"]
-FILTERS = {"base64": lambda text: base64.b64encode(text.encode()).decode(), "url": lambda text: urllib.parse.quote(text, safe=""), "json": str}
-READINGS = {"unbase64": lambda text: base64.b64decode(text).decode(), "json": json.loads, "words": lambda text: text.replace(",", " ").split(), "or-zero": str}
+FILTERS = {
+    "base64": lambda text: base64.b64encode(text.encode()).decode(),
+    "unbase64": lambda text: base64.b64decode(text).decode(),
+    "url": lambda text: urllib.parse.quote(text, safe=""),
+    "mib": lambda text: str(-(-int(text) >> 20)),
+    "json": str,
+}
+READINGS = {**FILTERS, "json": json.loads, "words": lambda text: text.replace(",", " ").split(), "or-zero": str}
 NO_ANSWER = (OSError, ValueError, http.client.HTTPException)
 Done = namedtuple("Done", "began ended node f key value answer")
 
@@ -91,6 +97,11 @@ def at(place, answer):
         line = re.search(rf"^\s*{re.escape(place[6:])}\s*[:=](.*)", answer.get("text") or "", re.M)
         line = line or re.search(rf"^\s*{re.escape(place[6:])}[ \t](.*)", answer.get("text") or "", re.M)
         value = line and line[1].strip()
+    elif place.startswith("metric."):
+        name, _, labels = place[7:].rstrip("}").partition("{")
+        samples = re.findall(rf"^{re.escape(name)}(\{{.*\}})?[ \t]+(\S+)", answer.get("text") or "", re.M)
+        numbers = [float(number) for own, number in samples if all(label.strip() in own for label in labels.split(","))]
+        value = f"{sum(numbers):.15g}" if numbers else None
     else:
         value = walk(answer, place.split("."))
     for read in map(READINGS.get, readings if value is not None else []):

@@ -5,6 +5,7 @@ use crate::cli::commands::print_escaped;
 use checker::history::jsonl::single;
 use checker::{Op, Outcome, Ret};
 use serde_json::json;
+use std::time::Duration;
 use systems::Exchange;
 
 const MAX_REQUEST_CHARS: usize = 240;
@@ -13,7 +14,10 @@ const MAX_REQUEST_CHARS: usize = 240;
 pub(super) struct Report {
     pub json: bool,
     pub lines: Vec<serde_json::Value>,
+    /// Whether nothing was wrong, apart from stale reads.
     pub passed: bool,
+    /// A stale read fails the trial too, but is no mistake of the description.
+    pub has_stale_reads: bool,
     /// The procedures that could not be tried.
     pub untried: Vec<String>,
 }
@@ -50,6 +54,37 @@ impl Report {
         mismatch: Option<String>,
     ) {
         self.passed &= mismatch.is_none();
+        self.print_operation(op, outcome, lines, mismatch);
+    }
+
+    /// Reports a read that has returned the right value only when it was repeated after this delay.
+    pub fn stale_read(
+        &mut self,
+        op: &Op,
+        outcome: &Outcome,
+        lines: &[String],
+        mismatch: &str,
+        delay: Duration,
+    ) {
+        self.has_stale_reads = true;
+        let explained = format!(
+            "{mismatch}. It returned the right value {:.1} s later, so the store serves stale reads",
+            delay.as_secs_f64()
+        );
+        self.print_operation(op, outcome, lines, Some(explained));
+    }
+
+    pub fn has_failed(&self) -> bool {
+        !self.passed || self.has_stale_reads
+    }
+
+    fn print_operation(
+        &mut self,
+        op: &Op,
+        outcome: &Outcome,
+        lines: &[String],
+        mismatch: Option<String>,
+    ) {
         let verdict = match outcome {
             Outcome::Ok(Ret::Done | Ret::Txn(_)) => "ok".to_owned(),
             Outcome::Ok(actual) => format!("ok: {}", format_result(actual)),

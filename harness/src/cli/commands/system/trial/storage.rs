@@ -48,6 +48,22 @@ impl Trial {
         }
     }
 
+    /// Remarks on servers that keep nothing in `{data}`, such as those that write to their working directory.
+    pub(super) async fn note_empty_data_directories(&mut self) {
+        if self.may_be_in_memory || self.system.bucket().is_some() {
+            return;
+        }
+        for node in self.environment.nodes() {
+            let bytes = node.bytes(&systems::data_dir(node.as_ref())).await;
+            if !matches!(bytes, Ok(0)) {
+                return;
+            }
+        }
+        let note = "no server has written to `{data}`, so power losses and disk faults would miss the store's files. If the store has \
+                    no option for its data directory, begin `start` with `env, -C, \"{data}\"`";
+        self.report.step("data", note);
+    }
+
     /// Returns whether the last writes need not survive the restart of the trial.
     pub(super) fn may_lose_at_kill(&self) -> bool {
         if self.may_be_in_memory {
