@@ -59,6 +59,8 @@ pub enum Doubt {
     ShorterIntervals,
     /// Too few failovers were measured to show a rare slow one.
     FewFailovers,
+    /// Too few restarts were measured to show whether they get slower with age.
+    FewRestarts,
 }
 
 impl TargetResult {
@@ -164,8 +166,8 @@ impl Experiment {
             && self.has_stray_slow_failovers(variant, fault, limit)
         {
             result.doubt = Some(Doubt::OtherIntervals);
-        } else if result.status == TargetStatus::Met && self.lacks_failovers(variant, fault) {
-            result.doubt = Some(Doubt::FewFailovers);
+        } else if result.status == TargetStatus::Met {
+            result.doubt = self.lack_of_samples(variant, fault);
         }
         if result.doubt.is_some() {
             result.status = TargetStatus::Undecided;
@@ -179,14 +181,20 @@ impl Experiment {
         typical.is_some_and(|share| share < MIN_LOAD_SHARE)
     }
 
-    /// A sweep has the number of samples that its user has chosen.
-    fn lacks_failovers(&self, variant: usize, fault: Fault) -> bool {
-        let count = |other| {
-            self.readings(self.cells_with(other, fault), Metric::Rto)
+    fn lack_of_samples(&self, variant: usize, fault: Fault) -> Option<Doubt> {
+        // A sweep has the number of samples that its user has chosen.
+        self.tuning.as_ref()?;
+        let count = |variant| {
+            self.readings(self.cells_with(variant, fault), Metric::Rto)
                 .len()
         };
-        let all: usize = self.other_intervals(variant).map(count).sum();
-        self.tuning.is_some() && Fault::FAILOVERS.contains(&fault) && all < MIN_FAILOVERS as usize
+        if Fault::FAILOVERS.contains(&fault) {
+            let all: usize = self.other_intervals(variant).map(count).sum();
+            return (all < MIN_FAILOVERS as usize).then_some(Doubt::FewFailovers);
+        }
+        // The first crashes hit a young store. What age adds with one interval counts for the others, so one series is enough.
+        let longest_series = self.other_intervals(variant).map(count).max()?;
+        (fault.hits_all() && longest_series < MIN_SAMPLES as usize).then_some(Doubt::FewRestarts)
     }
 
     fn cells_with(&self, variant: usize, fault: Fault) -> impl Iterator<Item = &Cell> {

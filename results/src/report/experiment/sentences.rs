@@ -316,6 +316,11 @@ impl Report<'_> {
                         "{subject} has fewer than {MIN_FAILOVERS} samples, so a rare slow one may have been missed"
                     );
                 }
+                Some(Doubt::FewRestarts) => {
+                    return format!(
+                        "{subject} has fewer than {MIN_SAMPLES} samples, so it was not measured after many checkpoints"
+                    );
+                }
                 Some(Doubt::Shortfall) => {
                     return format!("{subject} was measured at less than half of your write rate");
                 }
