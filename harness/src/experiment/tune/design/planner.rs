@@ -389,7 +389,8 @@ impl Planner<'_> {
                 });
             };
         // The priorities after the required cells: the current setting's checks and its lag, and then one for each variant in each of these groups.
-        let (answers, checks, others) = (2, 2 + order.len(), 2 + 2 * order.len());
+        // The checks come first, because they are quick, and the advice is provisional without them.
+        let (checks, answers, others) = (2, 2 + order.len(), 2 + 2 * order.len());
         for (position, variant) in order.iter().copied().chain(reserve).enumerate() {
             let answer = if required.contains(&variant) || Some(variant) == reserve {
                 0
