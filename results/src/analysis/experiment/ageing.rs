@@ -10,6 +10,9 @@ const HORIZON: f64 = 50.0;
 /// A tuning has a dozen series of a few restarts, and chance must rarely make one of them look like a rise.
 const CONFIDENCE: f64 = 0.99;
 
+/// A store with fewer checkpoints behind it is too young for a test of the trend, which is then extended to the second age.
+const YOUNG: (u32, f64) = (7, 19.0);
+
 /// What age adds to the restarts of one variant.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Ageing {
@@ -39,6 +42,20 @@ impl Ageing {
             is_rising: slope.is_some(),
         })
     }
+}
+
+/// Takes the age and the seconds of the restarts with each interval. If the store was young in all of them, a rise cannot be told from
+/// noise. Returns the seconds that the steepest one would add if it were real.
+pub(super) fn possible_rise_s(series: &[Vec<(u32, f64)>]) -> Option<f64> {
+    let max_age = series.iter().flatten().map(|(age, _)| *age).max()?;
+    if max_age >= YOUNG.0 {
+        return None;
+    }
+    let slopes = series.iter().filter_map(|restarts| {
+        let points = Vec::from_iter(restarts.iter().map(|(age, time)| (f64::from(*age), *time)));
+        Some(line::fit(&points)?.slope)
+    });
+    Some(slopes.reduce(f64::max)? * (YOUNG.1 - f64::from(max_age)))
 }
 
 /// Takes the seconds of the restarts with one interval, and with shorter ones. A shorter log cannot make a restart slower, so if one
@@ -72,6 +89,16 @@ mod tests {
     fn noise_is_no_ageing() {
         assert_eq!(Ageing::new(&[(1, 1.0), (7, 1.1), (19, 1.2)]), None);
         assert_eq!(Ageing::new(&[(1, 1.0), (1, 3.0)]), None);
+    }
+
+    #[test]
+    fn a_slight_rise_counts_only_if_the_store_was_never_old() {
+        let young = vec![(0, 2.0), (0, 2.0), (1, 2.25)];
+        let flat = |age| vec![(1, 3.0), (age, 3.0)];
+        let rise_s = possible_rise_s(&[young.clone(), flat(3)]).unwrap();
+        assert!((rise_s - 4.0).abs() < 1e-9, "{rise_s}");
+        assert_eq!(possible_rise_s(&[young, flat(7)]), None);
+        assert_eq!(possible_rise_s(&[vec![(1, 2.0), (1, 3.0)]]), None);
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Checks the results of one variant against the targets.
 
 use super::advice::MAX_FLAT_RATIO;
-use super::ageing::{Ageing, unexplained_delay_s};
+use super::ageing::{Ageing, possible_rise_s, unexplained_delay_s};
 use super::estimate::{Estimate, MIN_SAMPLES};
 use super::layout::rank;
 use super::summary::Row;
@@ -59,8 +59,8 @@ pub enum Doubt {
     ShorterIntervals,
     /// Too few failovers were measured to show a rare slow one.
     FewFailovers,
-    /// Too few restarts were measured to show whether they get slower with age.
-    FewRestarts,
+    /// The restarts were too few, or the store too young, to show whether they get slower with age.
+    YoungStore,
 }
 
 impl TargetResult {
@@ -167,7 +167,8 @@ impl Experiment {
         {
             result.doubt = Some(Doubt::OtherIntervals);
         } else if result.status == TargetStatus::Met {
-            result.doubt = self.lack_of_samples(variant, fault);
+            let margin_s = limit - estimate.median.value().unwrap_or_default();
+            result.doubt = self.lack_of_samples(variant, fault, margin_s);
         }
         if result.doubt.is_some() {
             result.status = TargetStatus::Undecided;
@@ -181,7 +182,8 @@ impl Experiment {
         typical.is_some_and(|share| share < MIN_LOAD_SHARE)
     }
 
-    fn lack_of_samples(&self, variant: usize, fault: Fault) -> Option<Doubt> {
+    /// Returns what the samples are too few to exclude. `margin_s` is the time from their median to the target.
+    fn lack_of_samples(&self, variant: usize, fault: Fault, margin_s: f64) -> Option<Doubt> {
         // A sweep has the number of samples that its user has chosen.
         self.tuning.as_ref()?;
         let count = |variant| {
@@ -194,7 +196,13 @@ impl Experiment {
         }
         // The first crashes hit a young store. What age adds with one interval counts for the others, so one series is enough.
         let longest_series = self.other_intervals(variant).map(count).max()?;
-        (fault.hits_all() && longest_series < MIN_SAMPLES as usize).then_some(Doubt::FewRestarts)
+        let series = self
+            .other_intervals(variant)
+            .map(|other| self.restarts_by_age(other, fault));
+        let may_rise =
+            possible_rise_s(&Vec::from_iter(series)).is_some_and(|rise_s| rise_s > margin_s);
+        let is_young = longest_series < MIN_SAMPLES as usize || may_rise;
+        (fault.hits_all() && is_young).then_some(Doubt::YoungStore)
     }
 
     fn cells_with(&self, variant: usize, fault: Fault) -> impl Iterator<Item = &Cell> {

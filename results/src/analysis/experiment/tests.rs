@@ -557,7 +557,7 @@ fn a_tuning_needs_twelve_quick_failovers_to_meet_its_target() {
 
 #[test]
 fn a_tuning_needs_three_rounds_of_restarts_to_meet_its_target() {
-    for (rounds, doubt) in [(2, Some(Doubt::FewRestarts)), (3, None)] {
+    for (rounds, doubt) in [(2, Some(Doubt::YoungStore)), (3, None)] {
         let mut experiment = tuning(Some(50.0));
         experiment.tuning = Some(Default::default());
         experiment.trials.retain(|trial| trial.round <= rounds);

@@ -316,9 +316,9 @@ impl Report<'_> {
                         "{subject} has fewer than {MIN_FAILOVERS} samples, so a rare slow one may have been missed"
                     );
                 }
-                Some(Doubt::FewRestarts) => {
+                Some(Doubt::YoungStore) => {
                     return format!(
-                        "{subject} has fewer than {MIN_SAMPLES} samples, so it was not measured after many checkpoints"
+                        "{subject} was measured after too few checkpoints to show whether it gets slower with them"
                     );
                 }
                 Some(Doubt::Shortfall) => {
