@@ -208,7 +208,7 @@ fn servers_start_in_order_on_their_own_ports_and_form_a_cluster_in_steps() {
         return;
     }
     let _permit = cluster_permit();
-    let test = "test --system store.yaml --nodes 3 -q";
+    let test = "test --system store.yaml --nodes 3 --time 4s -q";
     let (code, output) = run(&described(JOINING, &[READ, WRITE], THREE_SERVERS), test);
     assert!(
         code == 255 && output.contains("add `in-order: true`"),
