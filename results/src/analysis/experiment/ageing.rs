@@ -10,8 +10,10 @@ const HORIZON: f64 = 50.0;
 /// A tuning has a dozen series of a few restarts, and chance must rarely make one of them look like a rise.
 const CONFIDENCE: f64 = 0.99;
 
-/// A store with fewer checkpoints behind it is too young for a test of the trend, which is then extended to the second age.
-const YOUNG: (u32, f64) = (7, 19.0);
+/// A store with fewer checkpoints behind it is too young for a test of the trend.
+const MIN_TESTED_AGE: u32 = 7;
+/// The trend of such a store is extended to this age, which the third round of crashes aims at.
+const YOUNG_HORIZON: f64 = 19.0;
 
 /// What age adds to the restarts of one variant.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -48,14 +50,14 @@ impl Ageing {
 /// noise. Returns the seconds that the steepest one would add if it were real.
 pub(super) fn possible_rise_s(series: &[Vec<(u32, f64)>]) -> Option<f64> {
     let max_age = series.iter().flatten().map(|(age, _)| *age).max()?;
-    if max_age >= YOUNG.0 {
+    if max_age >= MIN_TESTED_AGE {
         return None;
     }
     let slopes = series.iter().filter_map(|restarts| {
         let points = Vec::from_iter(restarts.iter().map(|(age, time)| (f64::from(*age), *time)));
         Some(line::fit(&points)?.slope)
     });
-    Some(slopes.reduce(f64::max)? * (YOUNG.1 - f64::from(max_age)))
+    Some(slopes.reduce(f64::max)? * (YOUNG_HORIZON - f64::from(max_age)))
 }
 
 /// Takes the seconds of the restarts with one interval, and with shorter ones. A shorter log cannot make a restart slower, so if one
