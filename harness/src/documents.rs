@@ -267,7 +267,7 @@ fn the_table_of_isolation_levels_has_all_of_them() {
 
 #[test]
 fn the_documented_sweep_fields_and_defaults_match_the_code() {
-    let text = page("runs.md");
+    let text = page("sweeps.md");
     let rows = table(&text, "| field | default | meaning |");
     let documented: BTreeSet<_> = rows.iter().flat_map(|row| quoted(row[0])).collect();
     let rejection = serde_yaml::from_str::<SweepSpec>("no_such_field: 1")

@@ -18,7 +18,7 @@ use std::path::Path;
 use std::time::Duration;
 use text::yaml::Document;
 
-/// The spec of a sweep, as it is read and stored. docs/runs.md explains each field.
+/// The spec of a sweep, as it is read and stored. docs/sweeps.md explains each field.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct SweepSpec {
@@ -178,7 +178,7 @@ impl SweepSpec {
         let spec: Self = document.read().map_err(Failure::usage)?;
         if serde_yaml::from_str(text).is_ok_and(|value: serde_yaml::Value| value.is_null()) {
             return Err(Failure::usage(format!(
-                "{origin}: the file is empty; a sweep needs the settings to `vary` or its `scenarios` (docs/tuning.md)"
+                "{origin}: the file is empty; a sweep needs the settings to `vary` or its `scenarios` (docs/sweeps.md)"
             )));
         }
         check_name(&spec.name)
