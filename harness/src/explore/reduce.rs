@@ -249,10 +249,11 @@ impl Trials<'_> {
             }
         }
         if failing.replay.with_one_link().is_empty() {
-            // If the time runs out, this result stands in for that of the milder steps.
             self.needs_point(&failing.replay).await?;
         }
         let has_fewest_injections = self.apply(FEWER_INJECTIONS, &mut failing).await?;
+        // If the time runs out, this result stands in for that of the milder steps. It is reused if no injection was dropped.
+        self.needs_point(&failing.replay).await?;
         let mut controls = Controls {
             has_fewest_injections,
             ..Controls::default()
