@@ -29,8 +29,6 @@ MAX_REPLICAS = 5
 SILENCE_SECONDS = 3
 FORM_SECONDS = 1
 POLL_SECONDS = 0.1
-QUICK_PLACEMENTS = 12
-PLACEMENT_PAUSE_SECONDS = 0.25
 CHUNK_BYTES = 128 << 10
 LARGE_MESSAGE_BYTES = 512 << 10
 DELIVERY_SECONDS = 1
@@ -44,8 +42,7 @@ class Connection:
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.input = self.socket.makefile("rb")
         self.is_clustered = b'"cluster":' in self.input.readline()
-        self.number, self.has_stream, self.copy = 0, False, None
-        self.has_read_copy = False
+        self.number, self.has_stream, self.is_replica = 0, False, False
         # Of its consumer: the name, the watch that it can serve next, and how many messages it has sent.
         self.consumer, self.continues, self.delivered = None, None, 0
         # A subject of its own: servers deliver an answer to everybody who has subscribed to it.
@@ -162,13 +159,7 @@ class Connection:
     def get(self, key):
         """What is stored and its sequence number."""
         if direct:
-            headers, body = self.ask(f"$JS.API.DIRECT.GET.KV_b.$KV.b.{key}")
-            if " 404" in headers.split("\r\n")[0]:
-                return None, 0
-            fields = dict(line.split(": ", 1) for line in headers.split("\r\n") if ": " in line)
-            if "Nats-Sequence" not in fields:
-                raise RuntimeError(headers.split("\r\n")[0])
-            return body.decode(), int(fields["Nats-Sequence"])
+            return direct_message(*self.ask(f"$JS.API.DIRECT.GET.KV_b.$KV.b.{key}"))
         request = json.dumps({"last_by_subj": f"$KV.b.{key}"}).encode()
         headers, body = self.ask("$JS.API.STREAM.MSG.GET.KV_b", request)
         if not body:
@@ -181,53 +172,29 @@ class Connection:
             return None, 0
         raise RuntimeError(answer["error"]["description"])
 
-    def own_copy(self, node, stream, subject=None):
-        """All messages that this node's server holds of a stream, oldest first: subject and text.
+    def check_replica(self, node: str) -> None:
+        """Refuses a local read on a server that should not hold the stream."""
+        may_lack_stream = self.is_clustered and replica_count != "all" and not self.is_replica
+        if may_lack_stream and node not in holders(call(self, "STREAM.INFO.KV_b")):
+            raise Refused(f"not-a-replica: {node} does not hold the stream")
+        self.is_replica = True
 
-        No request is certain to be answered by one server. But a consumer reads the copy of the server that it is placed on,
-        which is drawn at random, so consumers are made until one is on this node.
+    def local_get(self, query: dict) -> "tuple[str | None, int]":
+        """Returns a message of this server's own copy, and its sequence number.
 
-        Many connections read only one marker, so the first read of a connection gets only the messages of its `subject`.
+        Any replica may respond to a direct get, but the description keeps this subject off the routes. A follower begins to
+        respond about two seconds after it has found its leader.
         """
-        config = {"ack_policy": "none", "inactive_threshold": 5 * 10**9, **consumer_placement()}
-        is_filtered = subject is not None and not self.has_read_copy
-        self.has_read_copy = True
-        if is_filtered:
-            config["filter_subject"] = subject
-        copy = self.copy
-        attempts = 0
-        while copy is None:
-            # An unhealthy server gets no consumer at all. Without a pause, hundreds would pile up on the others.
-            attempts += 1
-            if attempts > QUICK_PLACEMENTS:
-                time.sleep(PLACEMENT_PAUSE_SECONDS)
-            if self.is_clustered and replica_count != "all" and node not in holders(call(self, f"STREAM.INFO.{stream}")):
-                raise Refused(f"not-a-replica: {node} does not hold the stream")
-            request = json.dumps({"stream_name": stream, "config": config}).encode()
-            consumer = json.loads(self.ask(f"$JS.API.CONSUMER.CREATE.{stream}", request)[1])
-            if "error" in consumer:
-                raise RuntimeError(consumer["error"]["description"])
-            if self.is_clustered and retention == "interest":
-                consumer = hand_over(self, consumer, node)
-            if not self.is_clustered or node_of(consumer["cluster"].get("leader", "")) == node:
-                copy = list(self.pull(f"{stream}.{consumer['name']}")) if consumer["num_pending"] else []
-            if retention == "interest":
-                self.ask(f"$JS.API.CONSUMER.DELETE.{stream}.{consumer['name']}")
-        if not is_filtered:
-            self.copy = copy
-        return copy
+        return direct_message(*self.ask("$JS.API.DIRECT.GET.KV_b", json.dumps(query).encode()))
 
-    def pull(self, consumer):
-        """Yields messages until the server reports the end. Under load, its count of pending ones can be too low."""
-        inbox, request = f"{self.inbox}.pull", json.dumps({"batch": 10**9, "no_wait": True})
-        self.socket.sendall(f"PUB $JS.API.CONSUMER.MSG.NEXT.{consumer} {inbox} {len(request)}\r\n{request}\r\n".encode())
+    def local_elements(self, key: str) -> list[int]:
+        """Returns the messages below a subject, from this server's own copy."""
+        elements, sequence = [], 0
         while True:
-            subject, _, headers, body = self.receive()
-            if subject == inbox and headers.split()[1] in ("404", "408"):
-                return
-            if subject.startswith(self.inbox):
-                raise RuntimeError(headers.strip())
-            yield subject, body.decode()
+            text, sequence = self.local_get({"seq": sequence + 1, "next_by_subj": f"$KV.b.{key}.*"})
+            if text is None:
+                return elements
+            elements.append(int(text))
 
     def elements(self, key):
         """The messages below a subject, one after the other, from the leader."""
@@ -250,6 +217,17 @@ class Connection:
         if answer["error"]["err_code"] in WRONG_LAST_SEQUENCE:
             return False
         raise RuntimeError(answer["error"]["description"])
+
+
+def direct_message(headers: str, body: bytes) -> "tuple[str | None, int]":
+    """Returns the text and the sequence number in the response to a direct get."""
+    status, *lines = headers.split("\r\n")
+    if " 404" in status:
+        return None, 0
+    fields = dict(line.split(": ", 1) for line in lines if ": " in line)
+    if "Nats-Sequence" not in fields:
+        raise RuntimeError(status)
+    return body.decode(), int(fields["Nats-Sequence"])
 
 
 def consumer_placement() -> dict:
@@ -357,18 +335,6 @@ def holders(info: dict) -> list[str]:
     if not cluster.get("leader"):
         raise RuntimeError("the stream has no leader")
     return [node_of(name) for name in (cluster["leader"], *(replica["name"] for replica in cluster.get("replicas", [])))]
-
-
-def hand_over(connection: Connection, consumer: dict, node: str) -> dict:
-    """Asks that a node leads a replicated consumer, which NATS 2.11 and newer allow. Returns the consumer's state afterwards."""
-    name = f"{consumer['stream_name']}.{consumer['name']}"
-    for replica in consumer["cluster"].get("replicas", []):
-        if node_of(replica["name"]) == node:
-            request = json.dumps({"placement": {"preferred": replica["name"]}}).encode()
-            if b'"success":true' in connection.ask(f"$JS.API.CONSUMER.LEADER.STEPDOWN.{name}", request)[1]:
-                time.sleep(POLL_SECONDS)
-                return call(connection, f"CONSUMER.INFO.{name}")
-    return consumer
 
 
 def step_down(connection: Connection, group: str) -> None:
@@ -524,20 +490,17 @@ def perform(connection, request):
         with closing(Connection(*connection.socket.getpeername(), SILENCE_SECONDS)) as own:
             return PROCEDURES[request["f"]](own, *request["value"])
     f, key, value = request["f"], request["key"], request["value"]
-    if not connection.has_stream:
+    is_local = request.get("own")
+    if is_local:
+        connection.check_replica(request["node"])
+    elif not connection.has_stream:
         connection.make_stream(min(len(request["addresses"]), MAX_REPLICAS))
     if lists_are_messages and f == "append":
         f, key = "write", f"{key}.{value}"
     if lists_are_messages and f == "list":
-        if request.get("own"):
-            copy = connection.own_copy(request["node"], "KV_b")
-            return [int(text) for subject, text in copy if subject.startswith(f"$KV.b.{key}.")]
-        return list(connection.elements(key))
+        return connection.local_elements(key) if is_local else list(connection.elements(key))
     if f in ("read", "list"):
-        if request.get("own"):
-            held = dict(connection.own_copy(request["node"], "KV_b", f"$KV.b.{key}")).get(f"$KV.b.{key}")
-        else:
-            held, _ = connection.get(key)
+        held, _ = connection.local_get({"last_by_subj": f"$KV.b.{key}"}) if is_local else connection.get(key)
         return [int(word) for word in held.split()] if f == "list" and held else held or None
     if f == "watch":
         return connection.watch(key, value)

@@ -33,7 +33,12 @@ server:
       server_tags: [{tags}]
       # Only the system account may remove a server. Other clients still need no login.
       accounts {{ $SYS {{ users: [{{ user: admin, password: admin }}] }} }}
-    cluster.conf: 'cluster {{ name: main, listen: "{addr:6222}", no_advertise: true, routes: [{routes}] }}'
+    cluster.conf: |
+      cluster {{
+        name: main, listen: "{addr:6222}", no_advertise: true, routes: [{routes}]
+        # This form of a direct get stays on its server, which makes it a local read.
+        permissions {{ import {{ deny: "$JS.API.DIRECT.GET.KV_b" }}, export {{ deny: "$JS.API.DIRECT.GET.KV_b" }} }}
+      }}
     name.conf: "server_name: {node}"
     sync-late.conf: "# The server's own interval."
     sync-always.conf: "sync_interval: always"

@@ -64,9 +64,9 @@ class Connection:
             raise Failed(error)
         return answer[16:]
 
-    def get(self, path):
+    def get(self, path, is_local=False):
         """What a node holds and its version; nothing where there is none."""
-        if fresh:
+        if fresh and not is_local:
             self.ask(SYNC, text(path))
         try:
             answer = self.ask(GET, text(path) + b"\0")
@@ -208,7 +208,7 @@ def perform(connection, request):
         return connection.reconfigure(joining=specification)
     f, path, value = request["f"], f"/{request['key']}", request["value"]
     if f in ("read", "list"):
-        held, _ = connection.get(path)
+        held, _ = connection.get(path, request.get("own"))
         return [int(word) for word in held.split()] if f == "list" and held else held
     if f == "delete":
         return connection.attempt(DELETE, text(path) + struct.pack("!i", -1))
