@@ -322,6 +322,10 @@ pub trait Node: Send + Sync {
         let measured = crate::blocking::spawn(move || files::bytes(&path)).await;
         measured.map_err(|error| Error::Failed(format!("cannot measure a directory: {error}")))?
     }
+    /// Returns the size of a program's log. That is never on a simulated disk, so it needs no thread of its own.
+    async fn log_bytes(&self, log: &Path) -> Result<u64> {
+        Ok(log.metadata().map_err(files::at(log))?.len())
+    }
     /// Returns the resident memory of a process in bytes, or 0 if it has exited.
     async fn resident(&self, process: &Process) -> Result<u64> {
         Ok(files::resident(process))
@@ -512,6 +516,9 @@ pub trait Environment: Send + Sync {
     fn tunnel_breaks(&self) -> Vec<ConnectionOutage> {
         Vec::new()
     }
+    /// Lets the timers of the programs that start from now on expire a little late, if the nodes share this machine. That saves
+    /// CPU time, but lengthens measured times.
+    fn coalesce_timers(&self) {}
     /// Kills every process and undoes all changes. Idempotent.
     async fn teardown(&self) -> Result<()>;
 }

@@ -37,7 +37,7 @@ impl Activity {
     pub fn new() -> Self {
         Self {
             jobs: BTreeMap::new(),
-            sampler: Sampler::new(),
+            sampler: Sampler::new(Duration::ZERO),
         }
     }
 

@@ -8,7 +8,9 @@ use crate::run::environment::machine;
 use std::time::{Duration, Instant};
 use testbed::process::usage::total_cpu_time;
 
-const DEFAULT_JOBS_PER_CPU: usize = 4;
+const DEFAULT_JOBS_PER_CPU: usize = 8;
+/// Of a number that the user has asked for, this many for each CPU start at once.
+const INITIAL_JOBS_PER_CPU: usize = 2;
 /// No job is added with less memory available than this, which three Java servers need.
 const MEMORY_PER_JOB: u64 = 1 << 30;
 /// A job is added while the CPUs are less busy than this.
@@ -39,7 +41,7 @@ pub(crate) struct Sample {
     /// The share of the available CPU time that any program has used.
     busy: f64,
     pub runnable_per_cpu: f64,
-    free_memory: u64,
+    pub free_memory: u64,
 }
 
 impl Sample {
@@ -60,13 +62,16 @@ pub(crate) struct Sampler {
     ticks: (u64, u64),
     cpus: usize,
     samples: usize,
+    max_age: Duration,
 }
 
 impl Sampler {
-    pub fn new() -> Self {
+    /// Creates a sampler that may reuse the CPU time which another has read, up to `max_age` ago.
+    pub fn new(max_age: Duration) -> Self {
         Self {
+            max_age,
             at: Instant::now(),
-            own_cpu: total_cpu_time(),
+            own_cpu: total_cpu_time(max_age),
             ticks: machine::idle_and_total_ticks(),
             cpus: machine::cpus(),
             samples: 0,
@@ -76,7 +81,7 @@ impl Sampler {
     pub fn sample(&mut self) -> Sample {
         let elapsed = std::mem::replace(&mut self.at, Instant::now()).elapsed();
         // The total is briefly too low while a process is being reaped.
-        let own_cpu = total_cpu_time().saturating_sub(self.own_cpu);
+        let own_cpu = total_cpu_time(self.max_age).saturating_sub(self.own_cpu);
         self.own_cpu += own_cpu;
         let before = std::mem::replace(&mut self.ticks, machine::idle_and_total_ticks());
         let (idle, total) = (
@@ -116,7 +121,7 @@ impl Jobs {
             max: requested.unwrap_or_else(default_max),
             limit: requested.map_or(1, |jobs| {
                 // The rest is reached step by step. Too many clusters that start at once can take minutes to time out.
-                jobs.min(DEFAULT_JOBS_PER_CPU * machine::cpus() / 2)
+                jobs.min(INITIAL_JOBS_PER_CPU * machine::cpus())
             }),
             // An average that began at zero would let a second job start beside a first that uses all CPUs.
             busy: 1.0,

@@ -235,6 +235,9 @@ async fn provision(
     let kinds = &kinds[..];
     nemesis::check(kinds, &capabilities, system)?;
     crash_points::trace_functions(environment, system, spec, explorer)?;
+    if explorer.is_some() {
+        environment.coalesce_timers();
+    }
     let nodes = environment.nodes();
     if nemesis::need_disks(kinds, system)
         || crash_points::are_scheduled(spec)

@@ -119,6 +119,11 @@ impl LoadControl {
         matches!(self.0.lock().load, Some(Load::Resume | Load::Bursts))
     }
 
+    /// Returns whether a step is waiting for requests that it has ordered.
+    pub fn has_order(&self) -> bool {
+        self.0.lock().order.is_some()
+    }
+
     /// Returns the kind of request that a step has ordered from the clients of this node.
     pub fn wanted(&self, node: &NodeId) -> Option<RequestKind> {
         let state = self.0.lock();

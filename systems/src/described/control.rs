@@ -12,6 +12,7 @@ use crate::{Admin, Contract, Error, IdleSelector, Monitor, RemovedMember, Result
 use async_trait::async_trait;
 use futures::future::join_all;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use testbed::{Environment, NodeId};
 
@@ -19,7 +20,7 @@ use testbed::{Environment, NodeId};
 const POLL_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl Described {
-    /// Sends a control request, on a new connection unless it uses TLS. A store that declares `slow-response-threshold` may get a longer timeout.
+    /// Sends a control request, on a new connection unless it uses TLS or the run saves CPU time. A store that declares `slow-response-threshold` may get a longer timeout.
     pub(super) async fn send(
         &self,
         request: &Request,
@@ -68,7 +69,8 @@ impl Described {
         let server = server.map_err(|failure| failure.reason().to_string())?;
         let idle = server.tls.is_some().then(|| node.idle_connections());
         let reused = idle.as_ref().and_then(|idle| idle.lock().pop());
-        let mut connections = reused.unwrap_or_else(|| Connections::through(self.http.clone()));
+        let mut connections =
+            reused.unwrap_or_else(|| Connections::through(self.http_for(request)));
         let sent = request
             .send(&mut connections, &server, context, limit)
             .await;
@@ -76,6 +78,17 @@ impl Described {
             connections.release(idle);
         }
         sent.map_err(|failure| failure.reason().to_string())
+    }
+
+    /// Returns the client for a control request without TLS. Only a new connection shows that a server still accepts clients.
+    fn http_for(&self, request: &Request) -> reqwest::Client {
+        let mut readiness_checks = self.description.server.ready.0.iter();
+        let checks_readiness = readiness_checks.any(|check| std::ptr::eq(check, request));
+        if self.saves_cpu_time.load(Ordering::Relaxed) && !checks_readiness {
+            self.persistent_http.clone()
+        } else {
+            self.http.clone()
+        }
     }
 
     /// Like [`Self::send`], but a response that does not report success is an error.

@@ -110,6 +110,8 @@ use testbed::{Environment, NodeId, Process};
 /// The variable that makes a program in Go collect its garbage less often. That saves a quarter of a start of etcd. A collection
 /// also waits for a thread that is held at a function, and so stops the threads that should overtake it.
 const RARE_COLLECTIONS: (&str, &str) = ("GOGC", "400");
+/// The status polls, the nemesis and the checks may each have a request to one server in flight.
+const MAX_IDLE_CONTROL_CONNECTIONS: usize = 4;
 
 /// The [`System`] adapter for a store that is defined by a [`Description`].
 pub struct Described {
@@ -119,13 +121,15 @@ pub struct Described {
     is_rescaled: AtomicBool,
     catalog: backups::Catalog,
     class_archive: class_archive::ClassArchive,
-    /// Whether servers get `RARE_COLLECTIONS`.
-    collects_rarely: AtomicBool,
+    /// Whether the run looks for bugs, so that CPU time matters more than faithful timing.
+    saves_cpu_time: AtomicBool,
     program: PathBuf,
     /// The file that identifies the tested store in the results.
     tested: Option<PathBuf>,
     /// Does not reuse connections, so that a healed network is not mistaken for a partitioned one.
     http: reqwest::Client,
+    /// Takes its place if the run saves CPU time, except in checks of readiness. A connection costs as much as its request.
+    persistent_http: reqwest::Client,
     releases: Releases,
     processes: Processes,
     deployment: Deployment,
@@ -243,10 +247,11 @@ impl Described {
             clients: Arc::new(clients),
             bulk_connections: Default::default(),
             http: crate::request::http(0)?,
+            persistent_http: crate::request::http(MAX_IDLE_CONTROL_CONNECTIONS)?,
             tested: None,
             program: PathBuf::new(),
             class_archive: Default::default(),
-            collects_rarely: AtomicBool::new(false),
+            saves_cpu_time: AtomicBool::new(false),
             awaited: Default::default(),
             formed: AtomicBool::new(false),
             exchanges: Default::default(),
@@ -468,7 +473,7 @@ impl Servers for Described {
         let is_set =
             program.env.iter().any(|(other, _)| other == name) || std::env::var_os(name).is_some();
         if self
-            .collects_rarely
+            .saves_cpu_time
             .load(std::sync::atomic::Ordering::Relaxed)
             && !is_set
         {

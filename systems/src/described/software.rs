@@ -65,7 +65,7 @@ impl Software for Described {
 #[async_trait]
 impl FastStart for Described {
     fn shorten_starts(&self) {
-        self.collects_rarely.store(true, Ordering::Relaxed);
+        self.saves_cpu_time.store(true, Ordering::Relaxed);
         let installation = &self.deployment.installation;
         if !installation.is_remote && installation.image.is_none() {
             self.class_archive.enable();

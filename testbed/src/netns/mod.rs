@@ -231,6 +231,10 @@ impl Environment for Netns {
         route(&self.fabric.endpoints, node, port)
     }
 
+    fn coalesce_timers(&self) {
+        self.spawner.coalesce_timers();
+    }
+
     async fn teardown(&self) -> Result<()> {
         let kill_result = self.spawner.kill_all(TEARDOWN_TIMEOUT).await;
         let disks: Vec<_> = self.disks.iter().map(|disk| lock(disk).take()).collect();

@@ -9,12 +9,22 @@ use std::io;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Makes the program lead its own session, so that it can neither prompt on the terminal nor get its signals.
 pub(crate) fn detach_from_terminal(command: &mut Command) {
     // SAFETY: the hook makes one system call, which is async-signal-safe.
     unsafe {
         command.pre_exec(|| Ok(setsid().map(drop)?));
+    }
+}
+
+/// Sets how long the kernel may delay the timers of the program and of its descendants.
+pub(super) fn set_timer_slack(command: &mut Command, slack: Duration) {
+    let nanoseconds = slack.as_nanos() as _;
+    // SAFETY: the hook makes one system call, which is async-signal-safe.
+    unsafe {
+        command.pre_exec(move || Ok(nix::sys::prctl::set_timerslack(nanoseconds)?));
     }
 }
 

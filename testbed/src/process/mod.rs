@@ -46,6 +46,7 @@ use orphans::Orphans;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -53,11 +54,15 @@ use tokio::sync::oneshot;
 
 /// Interval at which `/proc` is polled while waiting for a state.
 const STATE_POLL: Duration = Duration::from_millis(2);
+/// The time by which the kernel may delay a timer that it coalesces with others. Go's runtime sleeps for 20 µs at a time while any
+/// request is in progress, and those wake-ups take a tenth of the CPU time of a lightly loaded server.
+const COARSE_TIMER_SLACK: Duration = Duration::from_millis(1);
 
 /// Starts programs and tracks the live ones. Dropping it kills them all.
 pub struct Spawner {
     jobs: Mutex<Option<mpsc::Sender<Job>>>,
     children: Arc<Children>,
+    coalesces_timers: AtomicBool,
     /// `None` if a pid namespace already guarantees cleanup when this process exits.
     orphans: Option<Orphans>,
 }
@@ -129,6 +134,7 @@ impl Spawner {
         Ok(Self {
             jobs: Mutex::new(Some(jobs)),
             children,
+            coalesces_timers: AtomicBool::new(false),
             orphans: None,
         })
     }
@@ -138,6 +144,11 @@ impl Spawner {
         let mut spawner = Self::new()?;
         spawner.orphans = Some(Orphans::watch()?);
         Ok(spawner)
+    }
+
+    /// Gives the programs that start from now on a coarse timer slack.
+    pub fn coalesce_timers(&self) {
+        self.coalesces_timers.store(true, Ordering::Relaxed);
     }
 
     pub async fn spawn(&self, context: &LaunchContext, program: &Program) -> Result<Process> {
@@ -153,6 +164,9 @@ impl Spawner {
         let mut command = command(context, program)?;
         if let Some(orphans) = &self.orphans {
             orphans.mark(&mut command);
+        }
+        if self.coalesces_timers.load(Ordering::Relaxed) {
+            child::set_timer_slack(&mut command, COARSE_TIMER_SLACK);
         }
         let (reply, started) = oneshot::channel();
         let job = Job {

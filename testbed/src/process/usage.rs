@@ -2,7 +2,8 @@
 
 use crate::{Process, files};
 use std::fs;
-use std::time::Duration;
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
 
 /// Returns the resident bytes of a program and its descendants, or 0 if it has exited. A page that they share counts once.
 pub fn memory(process: &Process) -> u64 {
@@ -72,7 +73,17 @@ pub fn cpu_time_and_bytes_read(process: &Process) -> (Duration, Option<u64>) {
 }
 
 /// Returns the CPU time that this program has used. Inside its own namespaces, that includes everything that it has started.
-pub fn total_cpu_time() -> Duration {
+///
+/// That takes a scan of all processes, so the runs that take place side by side share results that are younger than `max_age`.
+pub fn total_cpu_time(max_age: Duration) -> Duration {
+    static LAST_SCAN: Mutex<Option<(Instant, Duration)>> = Mutex::new(None);
+    let last_scan = &mut *super::lock(&LAST_SCAN);
+    last_scan.take_if(|(at, _)| at.elapsed() >= max_age);
+    let (_, total) = last_scan.get_or_insert_with(|| (Instant::now(), scan_cpu_time()));
+    *total
+}
+
+fn scan_cpu_time() -> Duration {
     let mut pids = vec![std::process::id()];
     if crate::netns::is_inside() {
         let entries = fs::read_dir("/proc").into_iter().flatten().flatten();

@@ -291,6 +291,10 @@ impl Node for RemoteNode {
             .await
     }
 
+    async fn log_bytes(&self, log: &Path) -> Result<u64> {
+        self.bytes(log).await
+    }
+
     async fn resident(&self, process: &Process) -> Result<u64> {
         let process = process.clone();
         match self

@@ -20,7 +20,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
-const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
 /// An episode that is still running this long after the time of the search skips its remaining steps.
 const EPISODE_OVERTIME: Duration = Duration::from_secs(10);
 /// A round that has been in one step for this long often needs another minute.

@@ -72,7 +72,7 @@ pub async fn record_offsets(
         };
         let mut records = Vec::new();
         for log in servers.processes().logs(node.id()) {
-            let size = tokio::time::timeout(Duration::from_secs(1), node.bytes(&log)).await;
+            let size = tokio::time::timeout(Duration::from_secs(1), node.log_bytes(&log)).await;
             if let Ok(Ok(bytes)) = size
                 && sizes.insert(log.clone(), bytes) != Some(bytes)
             {

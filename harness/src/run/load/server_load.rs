@@ -21,7 +21,7 @@ use workloads::{Context, Generator, Next};
 const SECOND: u64 = 1_000_000_000;
 /// Polling interval in nanoseconds, since roles and faults change without any client event.
 const POLL_INTERVAL: u64 = 2_000_000;
-/// The same between two bursts of a chain, and while the load is throttled.
+/// The same while a scenario needs no requests, and while the load is throttled.
 const RESTING_POLL_INTERVAL: u64 = 10_000_000;
 /// After this many consecutive operations of the wrong kind, the client backs off. Some clients only read or only
 /// write.
@@ -210,8 +210,7 @@ impl Generator for ServerLoad {
                 return next;
             }
         }
-        let is_resting =
-            control.is_some_and(|control| control.is_in_bursts() && control.is_paused());
+        let is_resting = control.is_some_and(|control| control.is_paused() && !control.has_order());
         let interval = if is_resting || is_throttled {
             RESTING_POLL_INTERVAL
         } else {

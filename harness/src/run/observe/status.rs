@@ -20,17 +20,21 @@ const TICKS_PER_SAMPLE_IN_CHAIN: u64 = 4;
 
 /// Minimum interval between two measurements of a server's memory, which may walk the page tables of all its processes.
 const MEMORY_INTERVAL: Duration = Duration::from_millis(250);
+/// The same in a run that follows scenarios. It looks for bugs, and its figures are not compared.
+const SCENARIO_MEMORY_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The last measurement of a server's memory.
-#[derive(Default)]
-struct MemorySampler(Option<(Process, Instant, u64)>);
+struct MemorySampler {
+    interval: Duration,
+    /// The last measurement of a server's memory.
+    last: Option<(Process, Instant, u64)>,
+}
 
 impl MemorySampler {
     /// Returns the resident bytes, or 0, which a [`Sample`] defines as unknown.
     async fn sample(&mut self, node: &dyn Node, server: Process) -> u64 {
-        if let Some((measured, at, bytes)) = &self.0
+        if let Some((measured, at, bytes)) = &self.last
             && *measured == server
-            && at.elapsed() < MEMORY_INTERVAL
+            && at.elapsed() < self.interval
         {
             return *bytes;
         }
@@ -39,7 +43,7 @@ impl MemorySampler {
             Ok(Ok(bytes)) => bytes,
             _ => 0,
         };
-        self.0 = Some((server, Instant::now(), bytes));
+        self.last = Some((server, Instant::now(), bytes));
         bytes
     }
 }
@@ -56,7 +60,7 @@ fn time_of_response(sent: u64, received: u64, interval: Duration) -> u64 {
 
 /// Samples every node at the interval `every` until `stop`. It observes less while a scenario keeps the cluster silent.
 pub(crate) async fn run(
-    load: Arc<LoadControl>,
+    load: Option<Arc<LoadControl>>,
     system: Arc<dyn System>,
     nodes: Vec<Arc<dyn Node>>,
     clock: Clock,
@@ -65,6 +69,12 @@ pub(crate) async fn run(
     stop: watch::Receiver<bool>,
 ) {
     let limit = STATUS_TIMEOUT.max(every);
+    let memory_interval = if load.is_some() {
+        SCENARIO_MEMORY_INTERVAL
+    } else {
+        MEMORY_INTERVAL
+    };
+    let load = load.unwrap_or_default();
     let mut tasks = tokio::task::JoinSet::new();
     for node in nodes {
         let (system, observations, stop) = (system.clone(), observations.clone(), stop.clone());
@@ -72,7 +82,11 @@ pub(crate) async fn run(
         let work = async move {
             let mut ticks = tokio::time::interval(every);
             ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-            let (mut count, mut memory) = (0u64, MemorySampler::default());
+            let mut count = 0u64;
+            let mut memory = MemorySampler {
+                interval: memory_interval,
+                last: None,
+            };
             while !*stop.borrow() {
                 ticks.tick().await;
                 count += 1;

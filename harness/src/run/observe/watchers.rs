@@ -88,7 +88,7 @@ impl Watchers {
             let every = prepared.spec.status_every.0;
             tasks.spawn(
                 status::run(
-                    prepared.load_control().unwrap_or_default(),
+                    prepared.load_control(),
                     system,
                     environment.nodes().to_vec(),
                     clock,

@@ -8,9 +8,10 @@
 
 use super::Round;
 use crate::Result;
-use crate::explore::pace::POLL_INTERVAL;
+use crate::explore::pace::{POLL_INTERVAL, SLOW_POLL_INTERVAL};
 use crate::explore::{Action, Phase};
 use crate::runner::Flow;
+use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 const WRITES_BEFORE_ARMING: u64 = 3;
@@ -25,15 +26,31 @@ impl Round<'_, '_> {
     /// Runs the load until the cluster acknowledges writes, and leaves it running. Returns false if none is acknowledged in time.
     pub(super) async fn begin_burst(&self) -> Result<bool> {
         let since = self.run.ctx.clock.now();
-        let deadline = Instant::now() + self.explorer.state().pace.write_timeout();
+        let timeout = self.explorer.state().pace.write_timeout();
         self.load.set_needed(true);
-        while self.load.writes_since(since) < WRITES_BEFORE_ARMING {
-            let flow = (self.run.wait(Instant::now() + POLL_INTERVAL / 2, None)).await?;
-            if flow == Flow::Stop || Instant::now() >= deadline {
-                return Ok(false);
+        let is_back = || self.load.writes_since(since) >= WRITES_BEFORE_ARMING;
+        let flow = self.await_requests(timeout, &is_back).await?;
+        Ok(flow == Flow::Continue && is_back())
+    }
+
+    /// Waits until a condition on the clients' requests holds, or `timeout` has passed. The condition is checked far more often
+    /// than the servers are supervised, which costs system calls.
+    pub(super) async fn await_requests(
+        &self,
+        timeout: Duration,
+        holds: &impl Fn() -> bool,
+    ) -> Result<Flow> {
+        let deadline = Instant::now() + timeout;
+        while !holds() && Instant::now() < deadline {
+            if self.run.wait(Instant::now(), None).await? == Flow::Stop {
+                return Ok(Flow::Stop);
+            }
+            let next_supervision = deadline.min(Instant::now() + SLOW_POLL_INTERVAL);
+            while !holds() && Instant::now() < next_supervision {
+                sleep(POLL_INTERVAL / 2).await;
             }
         }
-        Ok(true)
+        Ok(Flow::Continue)
     }
 
     /// Returns when the requests of a limited burst have been sent.

@@ -15,12 +15,12 @@ use crate::points::{PointSource, Selection, Trap, source};
 use crate::runner::stopped;
 use crate::scenario::draw::SnapshotRate;
 use crate::scenario::step::PlannedHit;
-use crate::{Result, View};
+use crate::{Result, View, poll_pause};
 use std::time::Duration;
 use testbed::NodeId;
 use testbed::disk::Point;
 use tokio::sync::{oneshot, watch};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 pub(super) struct Window {
     pub phase: Phase,
@@ -402,8 +402,9 @@ impl Round<'_, '_> {
     async fn await_election(&self, window: &Window) {
         let mut others = self.run.ctx.node_ids();
         others.retain(|other| window.nodes.iter().all(|(node, _)| node != other));
+        let began = Instant::now();
         while View::brief(self.run.ctx, &others).await.leader().is_none() {
-            sleep(SLOW_POLL_INTERVAL).await;
+            sleep(poll_pause(SLOW_POLL_INTERVAL, began.elapsed())).await;
         }
     }
 
@@ -413,6 +414,7 @@ impl Round<'_, '_> {
         if goal == 0 {
             return sleep(WARM_UP).await;
         }
+        let began = Instant::now();
         while !matches!(ctx.running(node).await, Ok(None)) {
             let process = ctx.process(node);
             let status = ctx.status(node, STATUS_TIMEOUT).await.ok();
@@ -427,7 +429,7 @@ impl Round<'_, '_> {
             if status.is_some_and(|status| status.applied.or(status.commit) >= Some(goal)) {
                 return;
             }
-            sleep(SLOW_POLL_INTERVAL).await;
+            sleep(poll_pause(SLOW_POLL_INTERVAL, began.elapsed())).await;
         }
     }
 

@@ -2,7 +2,6 @@
 
 use super::incidents::quoted_shortage;
 use crate::exit::Failure;
-use crate::run::environment::machine;
 use crate::run::jobs::{Sample, Sampler};
 use crate::run::load::interpreter::Clock;
 use crate::run::prepare::PreparedRun;
@@ -232,14 +231,15 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 fn sample_until(stopped: &mpsc::Receiver<()>, record: &Mutex<Record>, directory: &Path) {
     let started = (Instant::now(), SystemTime::now());
-    let (mut sampler, mut gauge) = (Sampler::new(), Gauge::default());
+    let mut sampler = Sampler::new(SAMPLE_INTERVAL / 2);
+    let mut gauge = Gauge::default();
     while stopped.recv_timeout(SAMPLE_INTERVAL) == Err(RecvTimeoutError::Timeout) {
         let sample = sampler.sample();
         gauge.observe(&sample);
         let pressure = gauge.starving_pressure(RUNS.load(Ordering::Relaxed) <= 1);
         let pause = sample.elapsed.saturating_sub(SAMPLE_INTERVAL);
         let (is_full, drift) = (is_full(directory), clock_drift(started));
-        let is_low = machine::free_memory().is_some_and(|free| free < MIN_FREE_MEMORY_BYTES);
+        let is_low = sample.free_memory < MIN_FREE_MEMORY_BYTES;
         let above = |time: Duration, limit| (time > limit).then_some(time.as_millis() as u64);
 
         let mut record = lock(record);

@@ -23,7 +23,7 @@ use tokio::time::sleep;
 use verification::Attempts;
 
 pub const TICK: Duration = Duration::from_millis(100);
-/// Longer interval between measurements during a slow recovery, so that they do not slow it down further.
+/// The interval between measurements grows up to this during a slow recovery, so that they do not slow it down further.
 const SLOW_TICK: Duration = Duration::from_millis(400);
 /// An outage is proved this long after a stall would be. The check `availability` allows at least 20 s.
 const OUTAGE_MARGIN: u64 = 12 * SECOND;
@@ -181,13 +181,12 @@ impl<'a> Monitor<'a> {
                     }
                 }
             }
-            let is_slow_recovery = !all_recovered && now >= self.free_since() + 2 * SECOND;
-            sleep(if is_slow_recovery {
-                SLOW_TICK
-            } else {
-                self.settings.tick
-            })
-            .await;
+            let mut pause = self.settings.tick;
+            if !all_recovered {
+                let recovering = Duration::from_nanos(now.saturating_sub(self.free_since()));
+                pause = (recovering / 4).clamp(pause, SLOW_TICK);
+            }
+            sleep(pause).await;
         }
     }
 

@@ -1,8 +1,9 @@
 //! The steps that steer the clients.
 
-use super::{Play, Played, listed};
-use crate::explore::pace::{GRACE_TIME, POLL_INTERVAL, SETTLING_TIME};
+use super::{Halt, Play, Played, listed};
+use crate::explore::pace::{GRACE_TIME, SETTLING_TIME};
 use crate::faults::lag::filler;
+use crate::runner::Flow;
 use crate::scenario::RequestKind;
 use crate::scenario::load::Goal;
 use crate::scenario::step::{Fill, Load, Send, Write};
@@ -106,10 +107,9 @@ impl Play<'_, '_, '_> {
 
     /// Waits up to `timeout` for a condition, and returns whether it holds.
     pub(super) async fn until(&self, timeout: Duration, holds: impl Fn() -> bool) -> Played<bool> {
-        let deadline = Instant::now() + timeout;
-        while !holds() && Instant::now() < deadline {
-            self.sleep(POLL_INTERVAL / 2).await?;
+        match self.round.await_requests(timeout, &holds).await? {
+            Flow::Continue => Ok(holds()),
+            Flow::Stop => Err(Halt::Stopped),
         }
-        Ok(holds())
     }
 }

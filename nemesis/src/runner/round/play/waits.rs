@@ -1,7 +1,6 @@
 //! The step `wait`. Each condition uses what the status reports, and falls back on time where it reports too little.
 
 use super::{DEAD_SERVER, Halt, Play, Played, listed};
-use crate::FaultKind;
 use crate::cluster::catch_up::highest_index;
 use crate::explore::MAX_ATTEMPTS;
 use crate::explore::pace::{
@@ -12,6 +11,7 @@ use crate::faults::lag::compaction::have_discarded;
 use crate::faults::lag::compaction::take_snapshots;
 use crate::runner::{SETTLE_POLL_INTERVAL, stopped};
 use crate::scenario::step::{Fault, Names, RestartShortcut, Wait};
+use crate::{FaultKind, poll_pause};
 use std::time::Duration;
 use systems::Restart;
 use testbed::NodeId;
@@ -124,7 +124,8 @@ impl Play<'_, '_, '_> {
 
     /// Waits until these servers respond, or should have. Some do not without a quorum.
     async fn await_responses(&mut self, nodes: &[NodeId]) -> Played {
-        let deadline = Instant::now() + self.round.explorer.state().pace.start_timeout();
+        let began = Instant::now();
+        let deadline = began + self.round.explorer.state().pace.start_timeout();
         loop {
             self.query(nodes).await?;
             let all_respond = nodes.iter().all(|node| self.view.status(node).is_some());
@@ -132,7 +133,8 @@ impl Play<'_, '_, '_> {
                 self.round.explorer.state().pace.is_silent_alone = !all_respond;
                 return Ok(());
             }
-            self.sleep(SLOW_POLL_INTERVAL).await?;
+            self.sleep(poll_pause(SLOW_POLL_INTERVAL, began.elapsed()))
+                .await?;
         }
     }
 
@@ -254,7 +256,8 @@ impl Play<'_, '_, '_> {
                 break;
             }
             self.check_overtime()?;
-            self.sleep(SETTLE_POLL_INTERVAL).await?;
+            self.sleep(poll_pause(SETTLE_POLL_INTERVAL, began.elapsed()))
+                .await?;
         }
         self.round.explorer.state().pace.last_absence = began.elapsed();
         // A schedule cannot wait for the compaction, so its fault lasts longer.
