@@ -49,8 +49,9 @@ class Connection:
         self.inbox = f"_INBOX.{os.urandom(12).hex()}"
         options = {"verbose": False, "headers": True, "no_responders": True, **dict(login)}
         self.socket.sendall(f"CONNECT {json.dumps(options)}\r\nSUB {self.inbox}.* 1\r\nPING\r\n".encode())
-        while self.input.readline().strip() != b"PONG":
-            pass
+        while (line := self.input.readline()).strip() != b"PONG":
+            if not line:
+                raise EOFError("the server closed the connection")
 
     def close(self):
         self.socket.close()

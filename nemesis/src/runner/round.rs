@@ -15,6 +15,7 @@ use crate::explore::pace::{GRACE_TIME, POINT_TIMEOUT, SETTLING_TIME, SLOW_POLL_I
 use crate::explore::{Action, Episode, Explorer, FUNCTIONS, MAX_ATTEMPTS, Phase, Role};
 use crate::faults::disks;
 use crate::scenario::draw::Conditions;
+use crate::scenario::load::Demand;
 use crate::scenario::{LoadControl, Scenario};
 use crate::{Capabilities, FaultKind, Result, ScheduledFault, Stream, Target, View};
 use parking_lot::Mutex;
@@ -31,8 +32,6 @@ use unsynced::CaughtUp;
 const VERIFICATION_TIMEOUT: Duration = Duration::from_secs(90);
 /// While a verification waits, it looks this often for servers that an I/O error has stopped.
 const INSPECTION_INTERVAL: Duration = Duration::from_secs(5);
-/// A recovery gets the full load for this long at most.
-const MAX_LOADED_RECOVERY: Duration = Duration::from_secs(4);
 
 /// For this many planned repetitions, one may be abandoned before any has run to its end.
 const REPETITIONS_PER_ABANDONMENT: usize = 5;
@@ -151,7 +150,7 @@ impl<'r, 'a> Round<'r, 'a> {
         }
         loop {
             self.explorer.set_activity("await a healthy cluster");
-            self.load.set_needed(false);
+            self.load.set_demand(Demand::None);
             let any_leader = ScheduledFault::new(FaultKind::Kill, Target::Leader, 0);
             let Some(view) = run.await_turn(&any_leader).await? else {
                 break;
@@ -301,12 +300,10 @@ impl<'r, 'a> Round<'r, 'a> {
             return Ok(false);
         };
         self.explorer.set_activity("verify");
-        self.load.set_needed(false);
+        self.load.set_demand(Demand::None);
         let mut next_inspection = began + INSPECTION_INTERVAL;
         loop {
             let is_verified = run.observer.lock().has_verified();
-            let is_slow = !is_verified && began.elapsed() >= MAX_LOADED_RECOVERY;
-            self.load.set_recovery_slow(is_slow);
             let until = Instant::now()
                 + if is_verified {
                     Duration::ZERO

@@ -6,8 +6,12 @@
 use super::step::Load;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 use testbed::NodeId;
+use tokio::time::Instant;
 
+/// How long a step gets the full rate, if it does not depend on the load.
+const FULL_RATE_TIME: Duration = Duration::from_secs(2);
 /// Number of acknowledged writes that are remembered. A proof counts no more than these.
 const MAX_REMEMBERED_WRITES: usize = 100_000;
 /// The load does not rest before this many acknowledged writes. A run is unknown unless every kind of operation has succeeded.
@@ -37,8 +41,8 @@ struct State {
     needed: Option<u64>,
     /// Whether it may rest outside of a chain too. The probes then go on.
     is_quiet: bool,
-    /// Whether the round only waits for a recovery that has already taken long.
-    is_recovery_slow: bool,
+    /// When the load is throttled, unless the current step waits for something that the load brings about.
+    full_rate_until: Option<Instant>,
     /// Number of requests that have failed since the last success or order.
     failures: u64,
     order: Option<Order>,
@@ -48,6 +52,17 @@ struct State {
     open: BTreeMap<usize, Open>,
     /// The invocation times of the acknowledged writes.
     acknowledged: VecDeque<u64>,
+}
+
+/// What a step needs of the spec's load.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Demand {
+    /// The load rests, if the round allows that.
+    None,
+    /// The step is tested against concurrent requests.
+    Concurrent,
+    /// The step waits for something that only the load brings about, such as a snapshot.
+    Full,
 }
 
 struct Order {
@@ -92,8 +107,8 @@ impl LoadControl {
         }
     }
 
-    /// Returns whether a few requests a second are enough. Where an election or the proof of a stall takes many seconds, the full
-    /// load would take most of a search's CPU time.
+    /// Returns whether a few requests a second are enough. Where an election, a task or the proof of a stall takes many seconds,
+    /// the full load would take most of a search's CPU time.
     pub fn is_throttled(&self) -> bool {
         let state = self.0.lock();
         // A scenario that resumes the load may need a request just as a new leader takes over.
@@ -101,7 +116,8 @@ impl LoadControl {
             state.failures >= FAILURES_BEFORE_THROTTLING && state.load != Some(Load::Resume);
         let has_counted_order =
             (state.order.as_ref()).is_some_and(|order| matches!(order.goal, Goal::Sent(_)));
-        (is_futile || state.is_recovery_slow) && !has_counted_order
+        let is_step_long = (state.full_rate_until).is_some_and(|end| Instant::now() >= end);
+        (is_futile || is_step_long) && !has_counted_order
     }
 
     /// Returns whether not even probes may be sent.
@@ -197,18 +213,18 @@ impl LoadControl {
         self.0.lock().load.take_if(|load| *load != Load::Resume);
     }
 
-    /// Sets whether the steps need the spec's load.
-    pub(crate) fn set_needed(&self, is_needed: bool) {
-        self.0.lock().needed = if is_needed { None } else { Some(0) };
-    }
-
-    pub(crate) fn set_recovery_slow(&self, is_slow: bool) {
-        self.0.lock().is_recovery_slow = is_slow;
+    /// Sets what the current step needs of the spec's load.
+    pub(crate) fn set_demand(&self, demand: Demand) {
+        let state = &mut *self.0.lock();
+        state.needed = (demand == Demand::None).then_some(0);
+        state.full_rate_until = (demand != Demand::Full).then(|| Instant::now() + FULL_RATE_TIME);
     }
 
     /// Lets the load rest after this many more requests.
     pub(crate) fn burst(&self, requests: u64) {
-        self.0.lock().needed = Some(requests);
+        let state = &mut *self.0.lock();
+        state.needed = Some(requests);
+        state.full_rate_until = None;
     }
 
     /// Returns whether the load has sent all that the steps need.
@@ -263,7 +279,7 @@ mod tests {
             control.record_completion(0, true);
         };
         control.set_load(Some(Load::Bursts));
-        control.set_needed(false);
+        control.set_demand(Demand::None);
         let count_until_pause = || {
             (0..1_000)
                 .take_while(|_| !control.is_paused())
@@ -298,8 +314,21 @@ mod tests {
         assert!(control.is_throttled());
         control.set_load(Some(Load::Resume));
         assert!(!control.is_throttled());
-        control.set_recovery_slow(true);
-        assert!(send(1, true));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_long_step_is_throttled_unless_it_waits_for_the_load() {
+        let control = LoadControl::default();
+        for (demand, is_throttled) in [
+            (Demand::None, true),
+            (Demand::Concurrent, true),
+            (Demand::Full, false),
+        ] {
+            control.set_demand(demand);
+            assert!(!control.is_throttled());
+            tokio::time::advance(FULL_RATE_TIME).await;
+            assert_eq!(control.is_throttled(), is_throttled, "{demand:?}");
+        }
     }
 
     #[test]

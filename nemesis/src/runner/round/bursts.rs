@@ -11,6 +11,7 @@ use crate::Result;
 use crate::explore::pace::{POLL_INTERVAL, SLOW_POLL_INTERVAL};
 use crate::explore::{Action, Phase};
 use crate::runner::Flow;
+use crate::scenario::load::Demand;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -27,7 +28,7 @@ impl Round<'_, '_> {
     pub(super) async fn begin_burst(&self) -> Result<bool> {
         let since = self.run.ctx.clock.now();
         let timeout = self.explorer.state().pace.write_timeout();
-        self.load.set_needed(true);
+        self.load.set_demand(Demand::Full);
         let is_back = || self.load.writes_since(since) >= WRITES_BEFORE_ARMING;
         let flow = self.await_requests(timeout, &is_back).await?;
         Ok(flow == Flow::Continue && is_back())
@@ -65,7 +66,12 @@ impl Round<'_, '_> {
         // A crash at a file is over at once, whereas a thread is held at its function before.
         let is_overtaken = phase == Phase::Steady && (is_at_function || !action.is_crash());
         if !is_overtaken || !self.load.is_in_bursts() {
-            return self.load.set_needed(is_overtaken);
+            let demand = if is_overtaken {
+                Demand::Concurrent
+            } else {
+                Demand::None
+            };
+            return self.load.set_demand(demand);
         }
         // A repetition must not depend on a lucky draw, and a delay shows nothing unless it is overtaken.
         let wants_max = self.explorer.state().is_repeating || action == Action::Delay;

@@ -8,6 +8,7 @@ use crate::explore::{Action, Hit, Phase, Role, TURNS};
 use crate::points::{HeldOperation, Trap};
 use crate::runner::injection::Injection;
 use crate::runner::targeting::WHEN;
+use crate::scenario::load::Demand;
 use crate::scenario::step::PlannedHit;
 use crate::{Error, FaultKind, FaultTarget, Result, ScheduledFault, Target, View};
 use std::collections::VecDeque;
@@ -108,7 +109,7 @@ impl Round<'_, '_> {
                 break;
             };
             if hit.action.is_crash() {
-                self.load.set_needed(false);
+                self.load.set_demand(Demand::None);
             }
             chained.victim = Some(reached.node.clone());
             process_with_error = run

@@ -37,6 +37,7 @@ use crate::faults::task::TaskState;
 use crate::runner::Flow;
 use crate::scenario::Scenario;
 use crate::scenario::format::Narration;
+use crate::scenario::load::Demand;
 use crate::scenario::step::{Step, Wait};
 use crate::{Error, FaultKind, Result, ScheduledFault, View};
 use catch_ups::CatchUps;
@@ -207,7 +208,7 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
     async fn take_step(&mut self, step: &mut Step) -> Played<Acted> {
         tracing::debug!(?step, "step");
         self.round.explorer.set_activity(activity(step));
-        self.round.load.set_needed(self.needs_load(step));
+        self.round.load.set_demand(self.demand(step));
         self.is_unchanged &= self.keeps_data(step);
         let situations = self.round.episode.lock().situations.len();
         let played = self.step(step).await;
@@ -234,20 +235,22 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
         !is_explained && self.round.has_crash_loop()
     }
 
-    /// Returns whether a step waits for something that only the load brings about, or tests a fault against it.
-    fn needs_load(&self, step: &Step) -> bool {
+    fn demand(&self, step: &Step) -> Demand {
         match step {
             // A link begins its burst when the cluster is back.
-            Step::Inject(inject) if inject.is_link() && self.round.load.is_in_bursts() => false,
-            Step::Inject(inject) => matches!(
-                inject.phase,
-                Phase::Steady | Phase::Maintenance | Phase::Shutdown
-            ),
-            Step::Wait(wait) => matches!(wait, Wait::Compaction { .. } | Wait::Ms(_)),
-            _ => matches!(
-                step,
-                Step::RandomFault | Step::LoseUnsyncedFiles(_) | Step::Task(_) | Step::Stop(_)
-            ),
+            Step::Inject(inject) if inject.is_link() && self.round.load.is_in_bursts() => {
+                Demand::None
+            }
+            Step::Inject(inject) => match inject.phase {
+                Phase::Steady => Demand::Full,
+                Phase::Maintenance | Phase::Shutdown => Demand::Concurrent,
+                _ => Demand::None,
+            },
+            Step::Wait(Wait::Compaction { .. } | Wait::Ms(_)) | Step::LoseUnsyncedFiles(_) => {
+                Demand::Full
+            }
+            Step::RandomFault | Step::Task(_) | Step::Stop(_) => Demand::Concurrent,
+            _ => Demand::None,
         }
     }
 

@@ -10,6 +10,7 @@ use crate::explore::pace::{ASSUMED_TIME, GRACE_TIME, SNAPSHOT_TIME};
 use crate::explore::{Action, Phase, Role, TURNS};
 use crate::faults::lag::Witness;
 use crate::scenario::RequestKind;
+use crate::scenario::load::Demand;
 use crate::scenario::load::Goal;
 use crate::scenario::step::{Inject, Load, LoseUnsyncedFiles, Names, PlannedHit};
 use std::collections::BTreeSet;
@@ -216,7 +217,7 @@ impl Play<'_, '_, '_> {
         let passed = || BTreeSet::from_iter(tracers.iter().flat_map(|tracer| tracer.passed()));
         let load = &self.round.load;
         tracers.iter().for_each(|tracer| tracer.watch_all());
-        load.set_needed(true);
+        load.set_demand(Demand::Full);
         // The functions of a snapshot mostly stay out of so short a time, and count as rare.
         self.sleep(GRACE_TIME).await?;
         let steady = passed();

@@ -9,6 +9,7 @@ use crate::explore::Phase;
 use crate::explore::target_state::TargetState;
 use crate::faults::task::{RunningTask, TRANSFER_TASK};
 use crate::runner::injection::Injection;
+use crate::scenario::load::Demand;
 use crate::scenario::step::{self, ALL, FOLLOWERS, Inject, LEADER, Names, Pair, Values};
 use crate::{FaultKind, FaultTarget, ScheduledFault, Target};
 use itertools::Itertools;
@@ -314,7 +315,7 @@ impl Play<'_, '_, '_> {
         if !is_task(task) {
             return Ok(false);
         }
-        round.load.set_needed(true);
+        round.load.set_demand(Demand::Concurrent);
         if self.active.iter().all(is_task) {
             self.finish_restarts().await?;
         }

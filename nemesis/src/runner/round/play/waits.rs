@@ -10,6 +10,7 @@ use crate::faults::lag::FillerAmount;
 use crate::faults::lag::compaction::have_discarded;
 use crate::faults::lag::compaction::take_snapshots;
 use crate::runner::{SETTLE_POLL_INTERVAL, stopped};
+use crate::scenario::load::Demand;
 use crate::scenario::step::{Fault, Names, RestartShortcut, Wait};
 use crate::{FaultKind, poll_pause};
 use std::time::Duration;
@@ -197,7 +198,7 @@ impl Play<'_, '_, '_> {
     async fn compact_by_restart(&mut self, servers: &Names, snapshot_time: Duration) -> Played {
         self.catch_ups.has_compacted_by_restart = true;
         self.sleep(snapshot_time).await?;
-        self.round.load.set_needed(false);
+        self.round.load.set_demand(Demand::None);
         let mut kill = Fault {
             kind: FaultKind::Kill,
             variant: None,
