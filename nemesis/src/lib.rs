@@ -190,25 +190,18 @@ fn proof_from<const N: usize>(seen: [(&str, Value); N]) -> Map<String, Value> {
     seen.into_iter().collect()
 }
 
-/// Returns the pause before the next poll of a wait that has lasted for `waited`. It grows with the wait, so that polls do not
-/// keep a slow server busy, and it lengthens the wait by a tenth at most.
-fn poll_pause(interval: Duration, waited: Duration) -> Duration {
-    const MAX_BACKOFF: Duration = Duration::from_secs(1);
-    interval.max((waited / 10).min(MAX_BACKOFF))
-}
-
-/// Calls `poll` until it succeeds, at first every `interval`. Returns its last error after `timeout`.
+/// Calls `poll` every `interval` until it succeeds. Returns its last error after `timeout`.
 async fn until<T, F>(timeout: Duration, interval: Duration, poll: impl Fn() -> F) -> Result<T>
 where
     F: Future<Output = Result<T>>,
 {
-    let began = tokio::time::Instant::now();
+    let deadline = tokio::time::Instant::now() + timeout;
     loop {
         let seen = poll().await;
-        if seen.is_ok() || began.elapsed() >= timeout {
+        if seen.is_ok() || tokio::time::Instant::now() >= deadline {
             return seen;
         }
-        tokio::time::sleep(poll_pause(interval, began.elapsed())).await;
+        tokio::time::sleep(interval).await;
     }
 }
 

@@ -121,6 +121,6 @@ pub(crate) async fn await_response(ctx: &Context, node: &NodeId) -> Result<Durat
                 "{node}: no response {waited} ms after its restart: {error}"
             )));
         }
-        tokio::time::sleep(crate::poll_pause(POLL_INTERVAL, start.elapsed())).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

@@ -27,6 +27,14 @@ pub(crate) const ASSUMED_TIME: Duration = Duration::from_millis(1_500);
 const MIN_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// Returns the pause before the next poll of a wait that has lasted for `waited`. It lengthens the wait by a tenth at most.
+///
+/// The waits for a restart and a catch-up must not back off. They also count snapshots, and the next crash resets that count.
+pub(crate) fn poll_pause(interval: Duration, waited: Duration) -> Duration {
+    const MAX_BACKOFF: Duration = Duration::from_secs(1);
+    interval.max((waited / 10).min(MAX_BACKOFF))
+}
+
 #[derive(Default)]
 pub(crate) struct Pace {
     start: Option<Duration>,

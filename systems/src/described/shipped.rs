@@ -229,8 +229,8 @@ mod tests {
         );
     }
 
-    /// Runs a fake NATS server that holds the value 1 and rejects a write with `code`. Its consumer announces one message and has
-    /// two. Returns the subject that the client subscribed to.
+    /// Runs a fake NATS server that holds the value 1 and rejects a write with `code`. Its own copy of a list has the elements 7
+    /// and 8, as the messages 3 and 5. Returns the subject that the client subscribed to.
     fn nats(listener: &TcpListener, code: u32) -> String {
         let (stream, _) = listener.accept().unwrap();
         let send = |text: &str| {
@@ -239,7 +239,7 @@ mod tests {
                 .unwrap()
         };
         send("INFO {}");
-        let mut subscribed = String::new();
+        let (mut subscribed, mut direct_get_from) = (String::new(), String::new());
         for line in BufReader::new(&stream).lines().map_while(|line| line.ok()) {
             let response = |to: &str, body: &str| {
                 assert!(to.starts_with(subscribed.trim_end_matches('*')));
@@ -248,13 +248,19 @@ mod tests {
             match line.split(' ').collect::<Vec<_>>()[..] {
                 ["SUB", subject, _] => subscribed = subject.to_owned(),
                 ["PING"] => send("PONG"),
-                ["PUB", api, to, _] if api.contains("CONSUMER.CREATE") => response(
-                    to,
-                    r#"{"name":"c","num_pending":1,"cluster":{"leader":"n1"}}"#,
-                ),
-                ["PUB", api, to, _] if api.contains("MSG.NEXT") => {
-                    send("MSG $KV.b.1.7 1 ack 1\r\n7\r\nMSG $KV.b.1.8 1 ack 1\r\n8");
-                    send(&format!("HMSG {to} 1 16 16\r\nNATS/1.0 404\r\n\r\n"));
+                ["PUB", "$JS.API.DIRECT.GET.KV_b", to, _] => direct_get_from = to.to_owned(),
+                [r#"{"seq":"#, start, ..] => {
+                    let start: u32 = start.trim_end_matches(',').parse().unwrap();
+                    let mut messages = [(3, "7"), (5, "8")].into_iter();
+                    let (headers, body) = match messages.find(|(number, _)| *number >= start) {
+                        Some((number, body)) => (format!("\r\nNats-Sequence: {number}"), body),
+                        None => (" 404".to_owned(), ""),
+                    };
+                    let headers = format!("NATS/1.0{headers}\r\n\r\n");
+                    let sizes = format!("{} {}", headers.len(), headers.len() + body.len());
+                    send(&format!(
+                        "HMSG {direct_get_from} 1 {sizes}\r\n{headers}{body}"
+                    ));
                 }
                 ["PUB", _, to, _] => response(to, r#"{"message":{"data":"MQ==","seq":4}}"#),
                 ["HPUB", _, to, ..] => response(
@@ -267,8 +273,11 @@ mod tests {
         subscribed
     }
 
-    /// Returns the response of the NATS client to one request, and the subject that it subscribed to.
-    fn request_from_nats(mut request: Value, code: u32) -> Option<(Value, String)> {
+    /// Returns the response of the NATS client to one request, and the result of `server`.
+    fn request_from_nats(
+        mut request: Value,
+        server: impl FnOnce(&TcpListener) -> String + Send + 'static,
+    ) -> Option<(Value, String)> {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         (request["id"], request["deadline_ms"]) = (json!(1), json!(60_000));
         (request["address"], request["addresses"]) =
@@ -283,7 +292,7 @@ mod tests {
             tools::skip("python3 is not installed");
             return None;
         };
-        let server = std::thread::spawn(move || nats(&listener, code));
+        let server = std::thread::spawn(move || server(&listener));
         writeln!(client.stdin.take().unwrap(), "{request}").unwrap();
         let response = serde_json::from_slice(&client.wait_with_output().unwrap().stdout).unwrap();
         Some((response, server.join().unwrap()))
@@ -294,7 +303,9 @@ mod tests {
         let mut subjects = BTreeSet::new();
         for (code, outcome) in [(10071, "fail"), (10164, "fail"), (10008, "info")] {
             let request = json!({"f": "cas", "key": 1, "value": [1, 2]});
-            let Some((response, subject)) = request_from_nats(request, code) else {
+            let Some((response, subject)) =
+                request_from_nats(request, move |listener| nats(listener, code))
+            else {
                 return;
             };
             assert_eq!(response["type"], outcome, "{response}");
@@ -303,9 +314,26 @@ mod tests {
     }
 
     #[test]
-    fn a_nats_client_reads_a_whole_replica_although_too_few_messages_are_announced() {
+    fn a_nats_client_gives_up_when_the_server_closes_a_new_connection() {
+        let closing = |listener: &TcpListener| {
+            let (stream, _) = listener.accept().unwrap();
+            (&stream).write_all(b"INFO {}\r\n").unwrap();
+            let lines = BufReader::new(&stream).lines().map_while(|line| line.ok());
+            lines.take_while(|line| line != "PING").collect()
+        };
+        let request = json!({"f": "read", "key": 1, "value": null});
+        if let Some((response, _)) = request_from_nats(request, closing) {
+            assert_eq!(
+                response["error"],
+                "connect: the server closed the connection"
+            );
+        }
+    }
+
+    #[test]
+    fn a_nats_client_reads_a_local_list_with_direct_gets() {
         let request = json!({"f": "list", "key": 1, "value": null, "own": true, "node": "n1"});
-        if let Some((response, _)) = request_from_nats(request, 0) {
+        if let Some((response, _)) = request_from_nats(request, |listener| nats(listener, 0)) {
             assert_eq!(response["value"], json!([7, 8]), "{response}");
         }
     }

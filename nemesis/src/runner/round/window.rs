@@ -7,7 +7,7 @@ use super::chain::Chain;
 use super::unsynced::CaughtUp;
 use crate::cluster::servers::STATUS_TIMEOUT;
 use crate::explore::pace::{
-    POINT_TIMEOUT, SETTLING_TIME, SLOW_POLL_INTERVAL, SNAPSHOT_TIME, WARM_UP,
+    POINT_TIMEOUT, SETTLING_TIME, SLOW_POLL_INTERVAL, SNAPSHOT_TIME, WARM_UP, poll_pause,
 };
 use crate::explore::sites::{Choice, Scope};
 use crate::explore::{Action, Phase, Role, Site};
@@ -15,7 +15,7 @@ use crate::points::{PointSource, Selection, Trap, source};
 use crate::runner::stopped;
 use crate::scenario::draw::SnapshotRate;
 use crate::scenario::step::PlannedHit;
-use crate::{Result, View, poll_pause};
+use crate::{Result, View};
 use std::time::Duration;
 use testbed::NodeId;
 use testbed::disk::Point;
@@ -414,7 +414,6 @@ impl Round<'_, '_> {
         if goal == 0 {
             return sleep(WARM_UP).await;
         }
-        let began = Instant::now();
         while !matches!(ctx.running(node).await, Ok(None)) {
             let process = ctx.process(node);
             let status = ctx.status(node, STATUS_TIMEOUT).await.ok();
@@ -429,7 +428,7 @@ impl Round<'_, '_> {
             if status.is_some_and(|status| status.applied.or(status.commit) >= Some(goal)) {
                 return;
             }
-            sleep(poll_pause(SLOW_POLL_INTERVAL, began.elapsed())).await;
+            sleep(SLOW_POLL_INTERVAL).await;
         }
     }
 

@@ -24,6 +24,8 @@ use tokio::time::{Instant, sleep};
 
 /// The time that the last comparison has left after an interrupt, or without one of the servers.
 const SHORT_TIMEOUT: Duration = Duration::from_secs(2);
+/// The pause between two passes grows up to this. A pass can cost as much CPU time as a restart.
+const MAX_PAUSE: Duration = Duration::from_secs(1);
 
 pub struct IdleComparison {
     ctx: Context,
@@ -98,7 +100,7 @@ impl IdleComparison {
             if same_since.elapsed() >= timeout || started.elapsed() >= 2 * timeout {
                 break;
             }
-            sleep(PAUSE.min(started.elapsed() / 4 + Duration::from_millis(20))).await;
+            sleep(MAX_PAUSE.min(started.elapsed() / 4 + Duration::from_millis(20))).await;
         }
         let finding = |node, symptom: &str, description, last_good| Finding {
             node,

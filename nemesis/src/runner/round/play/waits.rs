@@ -1,10 +1,11 @@
 //! The step `wait`. Each condition uses what the status reports, and falls back on time where it reports too little.
 
 use super::{DEAD_SERVER, Halt, Play, Played, listed};
+use crate::FaultKind;
 use crate::cluster::catch_up::highest_index;
 use crate::explore::MAX_ATTEMPTS;
 use crate::explore::pace::{
-    ASSUMED_TIME, MAX_ABSENCE, POLL_INTERVAL, SLOW_POLL_INTERVAL, SNAPSHOT_TIME,
+    ASSUMED_TIME, MAX_ABSENCE, POLL_INTERVAL, SLOW_POLL_INTERVAL, SNAPSHOT_TIME, poll_pause,
 };
 use crate::faults::lag::FillerAmount;
 use crate::faults::lag::compaction::have_discarded;
@@ -12,7 +13,6 @@ use crate::faults::lag::compaction::take_snapshots;
 use crate::runner::{SETTLE_POLL_INTERVAL, stopped};
 use crate::scenario::load::Demand;
 use crate::scenario::step::{Fault, Names, RestartShortcut, Wait};
-use crate::{FaultKind, poll_pause};
 use std::time::Duration;
 use systems::Restart;
 use testbed::NodeId;
