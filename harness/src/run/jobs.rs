@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use testbed::process::usage::total_cpu_time;
 
 const DEFAULT_JOBS_PER_CPU: usize = 8;
-/// Of a number that the user has asked for, this many for each CPU start at once.
+/// If the user has asked for a number of jobs, at most this many for each CPU start at once.
 const INITIAL_JOBS_PER_CPU: usize = 2;
 /// No job is added with less memory available than this, which three Java servers need.
 const MEMORY_PER_JOB: u64 = 1 << 30;
