@@ -6,7 +6,7 @@
 use super::verify::{Limits, Refutation};
 use crate::history::Operation;
 use crate::model::Model;
-use std::collections::HashSet;
+use rustc_hash::FxHashSet;
 use std::time::Instant;
 
 /// Maximum number of bytes of the stored configurations.
@@ -113,7 +113,7 @@ pub(crate) fn search<M: Model>(
     if !remaining.open_next(candidates) {
         return Refutation::Found(Vec::new());
     }
-    let mut seen = HashSet::from([(remaining.clone(), initial.clone())]);
+    let mut seen = FxHashSet::from_iter([(remaining.clone(), initial.clone())]);
     let mut path = vec![Frame {
         remaining,
         state: initial.clone(),

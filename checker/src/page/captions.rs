@@ -2,7 +2,7 @@
 
 use crate::explain::wording::timestamp;
 use crate::explain::{DrawnAnomaly, Explanation, LongestOrder, Verification};
-use maud::{Markup, html};
+use maud::{Html, html};
 use std::collections::BTreeMap;
 use text::shown::capitalize;
 
@@ -85,7 +85,7 @@ pub(super) fn order(
     explanation: &Explanation,
     nodes: &BTreeMap<u64, String>,
     placement: &LongestOrder,
-) -> Markup {
+) -> Html {
     let first = placement.before.saturating_sub(MAX_STEPS);
     let label = |operation: usize| {
         let drawn_op = &explanation.operations[operation];
@@ -217,7 +217,7 @@ pub(super) fn verification(verification: &Verification) -> String {
 }
 
 /// Renders a legend for the types of dependency that occur in the anomalies.
-pub(super) fn dependencies(explanation: &Explanation) -> Markup {
+pub(super) fn dependencies(explanation: &Explanation) -> Html {
     let used = |kind: &str| {
         let mut steps = explanation
             .anomalies
@@ -248,7 +248,7 @@ pub(super) fn dependencies(explanation: &Explanation) -> Markup {
     }
 }
 
-pub(super) fn how_to_read(explanation: &Explanation) -> Markup {
+pub(super) fn how_to_read(explanation: &Explanation) -> Html {
     html! {
         dl.words {
             @if !explanation.operations.is_empty() {

@@ -1,14 +1,14 @@
 //! The HTML skeleton and styles shared by all of shakedown's pages.
 
 use crate::Validity;
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{DOCTYPE, Html, html};
 
 pub fn style() -> String {
     [super::draw::STYLE, super::sheet::STYLE, super::style::STYLE].concat()
 }
 
 /// Renders a verdict as a badge with a symbol and a word.
-pub fn badge(valid: Validity) -> Markup {
+pub fn badge(valid: Validity) -> Html {
     let sign = match valid {
         Validity::Valid => "✓",
         Validity::Unknown => "?",
@@ -20,7 +20,7 @@ pub fn badge(valid: Validity) -> Markup {
 }
 
 /// Renders a self-contained page. It may run one script, given with its hash for the content security policy.
-pub fn document(title: &str, content: Markup, script: Option<(&str, String)>) -> String {
+pub fn document(title: &str, content: Html, script: Option<(&str, String)>) -> String {
     let scripts = script
         .as_ref()
         .map(|(_, hash)| format!("; script-src '{hash}'"));
@@ -32,14 +32,14 @@ pub fn document(title: &str, content: Markup, script: Option<(&str, String)>) ->
         // Forbid loading external resources, even if recorded text contains markup.
         meta http-equiv="Content-Security-Policy" content=(policy);
         title { (title) }
-        style { (PreEscaped(style())) }
+        style { (Html::from_already_escaped(style())) }
     };
-    let script = html! { @if let Some((script, _)) = script { script { (PreEscaped(script)) } } };
+    let script = html! { @if let Some((script, _)) = script { script { (Html::from_already_escaped(script.to_owned())) } } };
     around(head, html! { (content) (script) })
 }
 
 /// Wraps `head` and `body` in an HTML document.
-pub fn around(head: Markup, body: Markup) -> String {
+pub fn around(head: Html, body: Html) -> String {
     let page = html! {
         (DOCTYPE)
         html lang="en" {

@@ -21,7 +21,7 @@ use crate::explain::Explanation;
 use crate::page::draw::Plot;
 use crate::{Validity, Verdict};
 use frame::{badge, document};
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 use std::collections::BTreeMap;
 
 /// Diagram widths in pixels, for viewports of 1280 and 480 pixels.
@@ -98,7 +98,7 @@ fn unexplained(verdict: &Verdict) -> &str {
 
 /// Renders an explanation without its summary sentence, which the caller prints above it.
 /// It labels the operations of each process in `nodes` with the node that it contacted.
-pub fn section(explanation: &Explanation, nodes: &BTreeMap<u64, String>) -> Markup {
+pub fn section(explanation: &Explanation, nodes: &BTreeMap<u64, String>) -> Html {
     html! {
         div.explanation {
             @for anomaly in &explanation.anomalies {
@@ -129,12 +129,12 @@ pub fn section(explanation: &Explanation, nodes: &BTreeMap<u64, String>) -> Mark
 }
 
 /// Renders a diagram at both widths. CSS shows the one that fits.
-fn figure(title: &str, draw: impl Fn(&str, i32) -> Plot) -> Markup {
+fn figure(title: &str, draw: impl Fn(&str, i32) -> Plot) -> Html {
     html! {
         figure {
             figcaption { (title) }
             @for (width, class) in [(WIDE, "wide"), (NARROW, "narrow")] {
-                div class={ "scroll " (class) } { (PreEscaped(draw(title, width).within(width, 1.25))) }
+                div class={ "scroll " (class) } { (Html::from_already_escaped(draw(title, width).within(width, 1.25))) }
             }
         }
     }

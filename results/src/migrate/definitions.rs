@@ -86,8 +86,8 @@ impl Definitions {
 /// Returns the series of a version, such as 0.1. Its runs are comparable, so that an upgrade keeps a baseline usable.
 pub fn comparable_series(version: &str) -> &str {
     match version.rsplit_once('.') {
-        // These have the metrics of 0.1. The ones that 0.3 has corrected are told apart in each run's results.
-        Some(("0.2" | "0.3", _)) => "0.1",
+        // These have the metrics of 0.1. The ones that later releases have corrected are told apart in each run's results.
+        Some(("0.2" | "0.3" | "0.4", _)) => "0.1",
         Some((series, _)) => series,
         None => version,
     }

@@ -10,7 +10,7 @@ pub use axis::Axis;
 pub use colors::Color;
 pub use colors::STYLE;
 
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Plot {
@@ -350,12 +350,12 @@ impl Canvas {
         self.push(html! {
             g class=[name] tabindex=[focusable_label.map(|_| "0")] role=[focusable_label.map(|_| "img")] aria-label=[focusable_label] {
                 @if !tooltip.is_empty() { title { (tooltip) } }
-                (PreEscaped(shapes))
+                (Html::from_already_escaped(shapes))
             }
         });
     }
 
-    fn push(&mut self, element: Markup) {
+    fn push(&mut self, element: Html) {
         self.body.push_str(&element.into_string());
         self.body.push('\n');
     }

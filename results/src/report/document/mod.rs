@@ -17,7 +17,7 @@ pub use spans::{
 pub use table::{Rows, Table};
 
 use crate::report::plots::Plot;
-use maud::Markup;
+use maud::Html;
 use std::borrow::Borrow;
 
 /// A list of names with their values.
@@ -79,8 +79,8 @@ pub enum Block {
     Verbatim(String),
     /// A plot. The flag is set if it uses the run's time axis, so that the page's shared cursor applies to it.
     Plot(Plot, bool),
-    /// Markup for the HTML page, and lines of text that replace it in the other formats.
-    Drawn(Markup, Vec<String>),
+    /// Html for the HTML page, and lines of text that replace it in the other formats.
+    Drawn(Html, Vec<String>),
     Folded(Folded),
     Card(Card),
 }

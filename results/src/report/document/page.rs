@@ -8,7 +8,7 @@ use crate::report::plots::Plot;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use checker::page::frame;
 pub(crate) use checker::page::frame::badge;
-use maud::{Markup, PreEscaped, Render, html};
+use maud::{Html, Output, ToHtml, html};
 use sha2::{Digest, Sha256};
 use text::shown::capitalize;
 
@@ -40,7 +40,7 @@ impl Document {
     }
 
     /// Renders the verdict, the conclusions and the key metrics.
-    pub(crate) fn head(&self) -> Markup {
+    pub(crate) fn head(&self) -> Html {
         html! {
             div.verdict {
                 @if let Some((tone, verdict)) = &self.verdict { (verdict_badge(*tone, verdict)) }
@@ -53,7 +53,7 @@ impl Document {
         }
     }
 
-    pub(crate) fn body(&self) -> Markup {
+    pub(crate) fn body(&self) -> Html {
         html! { @for section in self.visible_sections() { (section) } }
     }
 
@@ -64,20 +64,20 @@ impl Document {
     }
 }
 
-impl Render for Section {
-    fn render(&self) -> Markup {
-        html! {
+impl ToHtml for Section {
+    fn append_html_to(&self, output: &mut Output) {
+        output.push(html! {
             section id=[Some(&self.id).filter(|id| !id.is_empty())] {
                 h2 { (self.title) }
                 @for (_, block) in &self.blocks { (block) }
             }
-        }
+        });
     }
 }
 
-impl Render for Block {
-    fn render(&self) -> Markup {
-        html! {
+impl ToHtml for Block {
+    fn append_html_to(&self, output: &mut Output) {
+        output.push(html! {
             @match self {
                 Block::Paragraph(text) => p { (text) },
                 Block::Explanation(text) => p.lead { (text) },
@@ -96,14 +96,14 @@ impl Render for Block {
                 },
                 Block::Card(card) => (card),
             }
-        }
+        });
     }
 }
 
-impl Render for Card {
-    fn render(&self) -> Markup {
+impl ToHtml for Card {
+    fn append_html_to(&self, output: &mut Output) {
         let (tone, verdict) = &self.verdict;
-        html! {
+        output.push(html! {
             div.card.flat[self.blocks.is_empty()] {
                 div.line { (verdict_badge(*tone, verdict)) h3 { (self.name) } }
                 div {
@@ -112,12 +112,12 @@ impl Render for Card {
                     @for block in &self.blocks { (block) }
                 }
             }
-        }
+        });
     }
 }
 
-impl Render for Table {
-    fn render(&self) -> Markup {
+impl ToHtml for Table {
+    fn append_html_to(&self, output: &mut Output) {
         let narrow = self.columns.len() <= MAX_NARROW_COLUMNS;
         let long = |at: usize| {
             self.rows
@@ -138,7 +138,7 @@ impl Render for Table {
                 tr.faint[row.faint] { @for ((column, long), cell) in cells { td class=[class(column, *long)] data-name=[(self.stacked && column.number).then_some(&column.title)] { (cell) } } }
             }
         };
-        html! {
+        output.push(html! {
             div.scroll.tall[self.rows.len() > MAX_VISIBLE_ROWS] { table.stacked[self.stacked].even[self.even].fit[narrow && !long.contains(&true)] {
                 thead {
                     (self.groups())
@@ -150,13 +150,13 @@ impl Render for Table {
                 }
                 tbody { @for row in &self.rows { (line(row)) } }
             } }
-        }
+        });
     }
 }
 
 impl Table {
     /// Renders the header row that labels groups of columns.
-    fn groups(&self) -> Markup {
+    fn groups(&self) -> Html {
         let groups = self.columns.chunk_by(|a, b| a.group == b.group);
         html! {
             @if self.columns.iter().any(|column| !column.group.is_empty()) {
@@ -166,21 +166,21 @@ impl Table {
     }
 }
 
-impl Render for Text {
-    fn render(&self) -> Markup {
-        html! { @for span in &self.0 {
+impl ToHtml for Text {
+    fn append_html_to(&self, output: &mut Output) {
+        output.push(html! { @for span in &self.0 {
             @match &span.link {
                 Some(target) => a href=(target) { (span) },
                 None => (span),
             }
-        } }
+        } });
     }
 }
 
-impl Render for Span {
-    fn render(&self) -> Markup {
+impl ToHtml for Span {
+    fn append_html_to(&self, output: &mut Output) {
         let hint = self.hint.as_ref();
-        html! { @match self.style {
+        output.push(html! { @match self.style {
             SpanStyle::Plain if hint.is_none() => (self.text),
             SpanStyle::Plain => span title=[hint] { (self.text) },
             SpanStyle::Code => code title=[hint] { (self.text) },
@@ -189,17 +189,17 @@ impl Render for Span {
             SpanStyle::Bad => span.text-invalid title=[hint] { (self.text) },
             SpanStyle::Below => div.note { (self.text) },
             SpanStyle::Badge(tone) => (verdict_badge(tone, &self.text)),
-        } }
+        } });
     }
 }
 
-fn verdict_badge(tone: Tone, word: &str) -> Markup {
+fn verdict_badge(tone: Tone, word: &str) -> Html {
     html! {
         span.badge.(tone.class()) { span.sign aria-hidden="true" { (tone.sign()) } " " (word.to_uppercase()) }
     }
 }
 
-fn facts(facts: &Facts, class: &str) -> Markup {
+fn facts(facts: &Facts, class: &str) -> Html {
     html! {
         @if !facts.0.is_empty() {
             dl class=(class) { @for (name, value) in &facts.0 { div { dt { (name) } dd { (value) } } } }
@@ -207,11 +207,11 @@ fn facts(facts: &Facts, class: &str) -> Markup {
     }
 }
 
-fn render_command(what: &str, command: &str) -> Markup {
+fn render_command(what: &str, command: &str) -> Html {
     html! { p.repeat { span { (capitalize(what)) } code { (command) } } }
 }
 
-fn tile(metric: &KeyMetric) -> Markup {
+fn tile(metric: &KeyMetric) -> Html {
     html! {
         div.tile.bad[metric.bad] {
             div.name { (metric.name) } div.value { (metric.value) } div.note { (metric.description) }
@@ -219,21 +219,21 @@ fn tile(metric: &KeyMetric) -> Markup {
     }
 }
 
-pub(crate) fn figure(plot: &Plot) -> Markup {
+pub(crate) fn figure(plot: &Plot) -> Html {
     framed(plot, false)
 }
 
-fn framed(plot: &Plot, shared: bool) -> Markup {
+fn framed(plot: &Plot, shared: bool) -> Html {
     html! {
         figure.shared[shared] {
             figcaption { (plot.title) }
-            div.scroll tabindex="0" { (PreEscaped(plot.inline())) }
+            div.scroll tabindex="0" { (Html::from_already_escaped(plot.inline())) }
         }
     }
 }
 
 /// Renders a self-contained page. Its content security policy allows only `script`, which it identifies by its hash.
-pub(crate) fn page(title: &str, content: Markup, script: Option<&str>) -> String {
+pub(crate) fn page(title: &str, content: Html, script: Option<&str>) -> String {
     let page = frame::document(title, content, script.map(|script| (script, hash(script))));
     text::secrets::redact(&page).into_owned()
 }

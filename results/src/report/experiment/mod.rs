@@ -25,7 +25,7 @@ use crate::report::document::{
     Block, Card, Document, Facts, Section, Tone, code, footer, report_of, texts,
 };
 use itertools::Itertools;
-use maud::PreEscaped;
+use maud::Html;
 
 const METHOD: &str = "Each round measures every variant once, in random order. A crash trial clones the state, takes it through a number of \
     checkpoints that differs between the rounds, crashes just before the next one completes, and restarts with a cold page cache. It then \
@@ -71,9 +71,12 @@ impl<'a> Report<'a> {
             }
             (None, None) => {}
         }
-        let figure = self
-            .figure()
-            .map(|svg| Block::Drawn(PreEscaped(format!("<figure>{svg}</figure>")), Vec::new()));
+        let figure = self.figure().map(|svg| {
+            Block::Drawn(
+                Html::from_already_escaped(format!("<figure>{svg}</figure>")),
+                Vec::new(),
+            )
+        });
         let mut sections = vec![
             Section::new("results", "Results")
                 .push(self.overview())

@@ -5,7 +5,7 @@ use crate::analysis::explore::Summary;
 use crate::records::explore::{SiteCoverage, Tally};
 use crate::report::document::Block;
 use itertools::Itertools;
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 
 /// The order of the columns, and what each action does. Actions of a later release follow these.
 const ACTIONS: [(&str, &str); 26] = [
@@ -72,14 +72,14 @@ pub(super) fn draw(summary: &Summary) -> Option<Block> {
         }))
     });
     let markup = html! {
-        style { (PreEscaped(include_str!("sequence.css"))) }
+        style { (Html::from_already_escaped_const(include_str!("sequence.css"))) }
         (legend())
         @for (title, sites) in groups { (group(&title, &sites)) }
     };
     Some(Block::Drawn(markup, Vec::new()))
 }
 
-fn legend() -> Markup {
+fn legend() -> Html {
     let example = |tried, survived, failed| {
         Some(Tally {
             tried,
@@ -112,7 +112,7 @@ fn split(coverage: &SiteCoverage) -> (&str, &str) {
 }
 
 /// Draws the sites of one phase and role.
-fn group(title: &str, sites: &[&SiteCoverage]) -> Markup {
+fn group(title: &str, sites: &[&SiteCoverage]) -> Html {
     let operations = sites.iter().map(|coverage| split(coverage).1).unique();
     let rank = |action: &&String| {
         ACTIONS
@@ -151,7 +151,7 @@ fn group(title: &str, sites: &[&SiteCoverage]) -> Markup {
 }
 
 /// Draws the outcome of one action at one point. Each state has its own symbol as well as a colour.
-fn cell(tally: Option<&Tally>) -> Markup {
+fn cell(tally: Option<&Tally>) -> Html {
     let Some(tally) = tally else {
         return html! { span.cell {} };
     };

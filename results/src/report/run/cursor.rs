@@ -1,13 +1,13 @@
 //! The cursor that the time plots share: its script, and the readout that the script updates.
 
 use crate::report::plots::Series;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 pub(super) const SCRIPT: &str = include_str!("cursor.js");
 
 /// Returns the readout, which is hidden until the script runs. The data is passed in an attribute, where recorded text
 /// cannot be interpreted as markup or script.
-pub(super) fn readout(series: &Series) -> Markup {
+pub(super) fn readout(series: &Series) -> Html {
     let data = serde_json::to_string(series).expect("numbers and strings serialize to JSON");
     html! {
         div #moment.readout hidden tabindex="0" role="slider" data-series=(data)

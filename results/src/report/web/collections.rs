@@ -6,7 +6,7 @@ use crate::explore;
 use crate::report::document::{Tone, badged};
 use crate::report::suite::verdict;
 use crate::suite::Summary;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
@@ -118,7 +118,7 @@ pub fn list(mut shown: Vec<Collection>) -> String {
     page("Sweeps and suites", Section::Collections, content)
 }
 
-fn framed(collection: &Collection, kind: &str) -> Markup {
+fn framed(collection: &Collection, kind: &str) -> Html {
     html! {
         @match collection.report {
             None => p.reason { "It has no report yet: it is still running or was interrupted." },

@@ -3,7 +3,7 @@
 use super::row::{Row, State};
 use super::{Section, encoded, page};
 use crate::amounts::{count, duration, pluralize};
-use maud::{Markup, html};
+use maud::{Html, html};
 use std::collections::BTreeSet;
 
 /// Number of rows per page.
@@ -100,7 +100,7 @@ pub fn render(rows: &[Row], filter: &Filter, store: &str) -> String {
     page("Runs", Section::Runs, content)
 }
 
-fn form(rows: &[Row], filter: &Filter) -> Markup {
+fn form(rows: &[Row], filter: &Filter) -> Html {
     let distinct_values = |column: fn(&Row) -> &str| -> BTreeSet<&str> {
         rows.iter()
             .map(column)
@@ -125,7 +125,7 @@ pub(super) fn choice<'a>(
     label: &str,
     values: impl IntoIterator<Item = &'a str>,
     chosen: &str,
-) -> Markup {
+) -> Html {
     html! {
         label { (label) select name=(field) {
             option value="" { "all" }
@@ -134,7 +134,7 @@ pub(super) fn choice<'a>(
     }
 }
 
-fn table(rows: &[&Row]) -> Markup {
+fn table(rows: &[&Row]) -> Html {
     html! {
         form #compare method="get" action="/compare" {
             div.scroll { table.runs {
@@ -153,7 +153,7 @@ fn table(rows: &[&Row]) -> Markup {
     }
 }
 
-fn line(row: &Row) -> Markup {
+fn line(row: &Row) -> Html {
     let is_checked = matches!(row.state, State::Judged(_));
     let metrics = row.measured.as_ref();
     html! {
@@ -175,7 +175,7 @@ fn line(row: &Row) -> Markup {
     }
 }
 
-fn pagination(filter: &Filter, number: usize, pages: usize) -> Markup {
+fn pagination(filter: &Filter, number: usize, pages: usize) -> Html {
     html! {
         @if pages > 1 {
             nav.pages aria-label="Pages of the list" {
@@ -188,7 +188,7 @@ fn pagination(filter: &Filter, number: usize, pages: usize) -> Markup {
 }
 
 /// Renders the two checkboxes that select a run, or a directory of runs, for a comparison.
-pub(super) fn checkboxes(id: &str, can_be_compared: bool) -> Markup {
+pub(super) fn checkboxes(id: &str, can_be_compared: bool) -> Html {
     html! {
         @for side in ["base", "new"] {
             td { @if can_be_compared { label.tick {

@@ -8,7 +8,7 @@ use crate::amounts::count;
 use crate::plots;
 use crate::report::document::figure;
 use checker::history::faults::{FaultRecord, Step};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// Maximum number of faults to show, newest first.
 const FAULTS_MAX: usize = 50;
@@ -47,7 +47,7 @@ pub fn render(row: &Row, follow: &Follow, live_state: &LiveState) -> String {
 }
 
 /// Renders the part of the page that changes during the run.
-fn fragment(row: &Row, follow: &Follow, known: &LiveState) -> Markup {
+fn fragment(row: &Row, follow: &Follow, known: &LiveState) -> Html {
     let elapsed = follow.newest as f64 / 1e9;
     let live = row.state == State::Live;
     html! {
@@ -90,14 +90,14 @@ fn status_line(row: &Row, known: &LiveState) -> String {
     }
 }
 
-fn charts(follow: &Follow) -> Markup {
+fn charts(follow: &Follow) -> Html {
     html! {
         @if follow.ok + follow.fail + follow.unknown == 0 { p.lead { "No operation has completed yet." } }
         @else { @for plot in plots::growing(&follow.series(), &follow.faults) { (figure(&plot)) } }
     }
 }
 
-fn faults(follow: &Follow) -> Markup {
+fn faults(follow: &Follow) -> Html {
     let intents: Vec<&FaultRecord> = follow
         .faults
         .iter()
@@ -118,7 +118,7 @@ fn faults(follow: &Follow) -> Markup {
     }
 }
 
-fn fault_row(intents: &FaultRecord, all: &[FaultRecord]) -> Markup {
+fn fault_row(intents: &FaultRecord, all: &[FaultRecord]) -> Html {
     let step = |step: Step| {
         all.iter()
             .find(|record| record.fault == intents.fault && record.step == step)

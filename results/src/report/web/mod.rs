@@ -19,7 +19,7 @@ pub mod run;
 pub mod suite_runs;
 pub mod trend;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 /// The content security policy of these pages: only same-origin styles, scripts and images, and no inline code.
@@ -60,16 +60,11 @@ pub enum Section {
 }
 
 /// Wraps content in the common page layout.
-pub(crate) fn page(title: &str, section: Section, content: Markup) -> String {
+pub(crate) fn page(title: &str, section: Section, content: Html) -> String {
     with_head(title, section, html! {}, content)
 }
 
-pub(crate) fn with_head(
-    title: &str,
-    section: Section,
-    extra_head: Markup,
-    content: Markup,
-) -> String {
+pub(crate) fn with_head(title: &str, section: Section, extra_head: Html, content: Html) -> String {
     let links = [
         ("Runs", "/", Section::Runs),
         ("Suite runs", "/nights", Section::SuiteRuns),

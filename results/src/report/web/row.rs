@@ -7,7 +7,7 @@ use crate::records::recorded::Run;
 use crate::report::document::{Tone, badge, badged};
 use crate::suite::{Outcome, Resolution};
 use checker::Validity;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// The state of a run.
 #[derive(Clone, Debug, PartialEq)]
@@ -79,7 +79,7 @@ impl State {
         "damaged",
     ];
 
-    pub(crate) fn badge(&self) -> Markup {
+    pub(crate) fn badge(&self) -> Html {
         match self {
             State::Judged(valid) => badge(*valid),
             State::Live => {
@@ -105,7 +105,7 @@ impl Row {
             .map_or(self.state.word(), |_| Self::MISSED)
     }
 
-    pub(crate) fn badge(&self) -> Markup {
+    pub(crate) fn badge(&self) -> Html {
         match &self.missed {
             Some(why) => html! { span title=(why) { (badged(Tone::Bad, Outcome::Missed)) } },
             None => self.state.badge(),

@@ -8,7 +8,7 @@ use crate::report::document::Tone;
 use crate::report::plots::Plots;
 use crate::report::run;
 use crate::suite::Outcome;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// A downloadable file of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,7 +55,7 @@ fn leaf(id: &str) -> &str {
 }
 
 /// Renders the same header as the run's report.
-fn header(row: &Row, results: &Results) -> Markup {
+fn header(row: &Row, results: &Results) -> Html {
     let mut document = run::document(results, &Plots::default(), "");
     if let Some(missed) = &row.missed {
         document.verdict = Some((Tone::Bad, Outcome::Missed.to_string()));
@@ -67,7 +67,7 @@ fn header(row: &Row, results: &Results) -> Markup {
     }
 }
 
-fn report(id: &str) -> Markup {
+fn report(id: &str) -> Html {
     html! {
         section #report {
             h2 { "Report" }
@@ -78,7 +78,7 @@ fn report(id: &str) -> Markup {
     }
 }
 
-fn listing(id: &str, files: &[File]) -> Markup {
+fn listing(id: &str, files: &[File]) -> Html {
     html! {
         section #files {
             h2 { "Files" }

@@ -9,7 +9,7 @@ use crate::analysis::statistics::change::{ChangePoint, change_points, levels};
 use crate::report::document::figure;
 use crate::report::plots::{self, Dot};
 use checker::Validity;
-use maud::{Markup, html};
+use maud::{Html, html};
 use std::collections::BTreeSet;
 
 /// Significance level: one in a hundred series without a change shows a change point.
@@ -39,7 +39,7 @@ pub fn render(rows: &[Row], name: &str, metric: &str) -> String {
     page("Trend", Section::Trend, content)
 }
 
-fn trend_section(rows: &[Row], name: &str, metric: &'static Metric) -> Markup {
+fn trend_section(rows: &[Row], name: &str, metric: &'static Metric) -> Html {
     let at = metrics::ALL
         .iter()
         .position(|candidate| candidate.name == metric.name);
@@ -104,7 +104,7 @@ fn change_point_list(
     changes: &[ChangePoint],
     levels: &[(usize, usize, Reading)],
     format_reading: &dyn Fn(Reading) -> String,
-) -> Markup {
+) -> Html {
     html! {
         @if changes.is_empty() {
             p { "No change point was detected: the variation between runs is consistent with chance." }

@@ -17,7 +17,7 @@ use crate::report::document::{
     Block, Card, Document, Facts, Rows, Section, Text, Tone, cited, footer, report_of, texts,
 };
 use itertools::Itertools;
-use maud::PreEscaped;
+use maud::Html;
 
 const METHOD: &str = "A round gives every side the same operations, data, faults and seed, in random order, and each trial has a new cluster. \
     In one checked run, the leader is killed, isolated and frozen, each time until another server has taken over, and then a follower \
@@ -57,7 +57,10 @@ impl<'a> ComparisonReport<'a> {
             .filter(|line| !line.is_empty());
         let plots = self.plots();
         let drawn = plots.iter().map(|(_, svg)| {
-            Block::Drawn(PreEscaped(format!("<figure>{svg}</figure>")), Vec::new())
+            Block::Drawn(
+                Html::from_already_escaped(format!("<figure>{svg}</figure>")),
+                Vec::new(),
+            )
         });
         let files = plots.iter().map(|(name, _)| *name).chain([
             "figure.svg",
