@@ -100,15 +100,16 @@ impl Planner<'_> {
     /// Returns the time of one trial of a cell whose run is shared among this many cells.
     fn run_s(&self, design: &Design, cell: &Cell, sharing: usize) -> f64 {
         let max_per_s = self.capacity.speed.max_per_s;
-        let interval = self.interval(design, cell.variant, cell.state_bytes);
         let load_s = self.cluster_slowdown() * cell.state_bytes as f64
             / self.capacity.load_bytes_per_s
             + self.capacity.speed.deploy_s;
-        let compaction_s = match (cell.fault, self.setting.unit, interval) {
-            (Fault::Lag, systems::Unit::Entries, Some(writes)) => {
-                MIN_LAG_S.max(writes * self.cluster_slowdown() / max_per_s)
-            }
-            (Fault::Lag, ..) => MIN_LAG_S,
+        let compaction_s = match (cell.fault, self.setting.unit) {
+            (Fault::Lag, systems::Unit::Entries) => self
+                .interval(design, cell.variant, cell.state_bytes)
+                .map_or(MIN_LAG_S, |writes| {
+                    MIN_LAG_S.max(writes * self.cluster_slowdown() / max_per_s)
+                }),
+            (Fault::Lag, _) => MIN_LAG_S,
             _ => 0.0,
         };
         let fault_s = FAULT_S.0 + FAULT_S.1 * self.capacity.speed.deploy_s;

@@ -8,7 +8,7 @@ use super::{CYCLES_TO_ALIGN, HEADROOM, MAX_CHECK_STATE_BYTES};
 use crate::experiment::crash::capacity::Capacity;
 use crate::experiment::crash::intervals::{LOG_FILL, first_trigger, interval_writes, is_time};
 use crate::run::load::prefill::VALUE;
-use itertools::Itertools;
+use itertools::{Itertools, chain};
 use results::amounts::{size, two_digits};
 use results::experiment::{
     BASELINE, Cell, Design, Experiment, Fault, MIN_FAILOVERS, MIN_SAMPLES, Method, TunePlan,
@@ -282,15 +282,20 @@ impl Planner<'_> {
         interval_writes(trigger, &settings, (self.plan, design), state_bytes)
     }
 
-    /// Returns the interval that starts the checkpoints of a variant, and the variant's settings.
+    /// Returns the interval that starts the checkpoints of a variant, and the variant's values of all intervals.
     pub(crate) fn trigger(
         &self,
         design: &Design,
         variant: usize,
     ) -> (IntervalSetting, BTreeMap<String, String>) {
-        let mut settings = self.plan.settings.clone();
-        settings.extend(design.variants[variant].clone());
-        let others = &self.other_triggers;
+        let (changes, others) = (&design.variants[variant], &self.other_triggers);
+        let settings = chain([&self.setting], others)
+            .filter_map(|interval| {
+                let changed = changes.get_key_value(interval.key);
+                changed.or_else(|| self.plan.settings.get_key_value(interval.key))
+            })
+            .map(|(key, value)| (key.clone(), value.clone()))
+            .collect();
         let trigger = first_trigger(self.setting, others, &settings, (self.plan, design));
         (trigger, settings)
     }
@@ -298,10 +303,10 @@ impl Planner<'_> {
     /// Orders the variants: the current one, the shortest interval, and then the others from the quickest to measure.
     fn by_importance(&self, layout: &Layout, reserve: Option<usize>) -> Vec<usize> {
         let design = &layout.design;
-        let interval = |variant: &usize| {
-            self.interval(design, *variant, design.prefill_bytes)
+        let intervals = Vec::from_iter((0..design.variants.len()).map(|variant| {
+            self.interval(design, variant, design.prefill_bytes)
                 .unwrap_or(f64::INFINITY)
-        };
+        }));
         // Of the curves, only those that were asked for are measured.
         let is_listed = |variant: &usize| {
             self.plan.curves.as_ref().is_none_or(|(key, values)| {
@@ -316,7 +321,7 @@ impl Planner<'_> {
             .filter(is_listed);
         [BASELINE]
             .into_iter()
-            .chain(others.sorted_by(|a, b| interval(a).total_cmp(&interval(b))))
+            .chain(others.sorted_by(|a, b| intervals[*a].total_cmp(&intervals[*b])))
             .collect()
     }
 

@@ -6,6 +6,7 @@ use crate::run::load::prefill::VALUE;
 use crate::spec::Size;
 use itertools::Itertools;
 use results::experiment::{BASELINE, Design, STATE_SIZE, SmallerState};
+use std::collections::HashMap;
 use systems::Unit;
 
 /// Number of intervals besides the current one. Five steps of 1, 3, 10 span two orders of magnitude.
@@ -33,18 +34,12 @@ impl Planner<'_> {
                 .settings
                 .get(axis)
                 .map_or("default", String::as_str);
-            for value in values.iter().filter(|value| *value != current) {
-                self.add_variant(design, BASELINE, axis, value);
-            }
+            let others = values.iter().filter(|value| *value != current);
+            self.vary(design, axis, others.map(|value| (BASELINE, value.clone())));
         }
         if let Some((key, values)) = &self.plan.curves {
             let on_axis = (0..design.variants.len()).filter(|variant| Some(*variant) != reserve);
-            for (variant, value) in Vec::from_iter(on_axis)
-                .into_iter()
-                .cartesian_product(values)
-            {
-                self.add_variant(design, variant, key, value);
-            }
+            self.vary(design, key, on_axis.cartesian_product(values.clone()));
         }
         reserve
     }
@@ -94,8 +89,9 @@ impl Planner<'_> {
         }
         design.unit = Some(setting.unit);
         let mut reserved = None;
-        for value in values {
-            let variant = self.add_variant(design, BASELINE, setting.key, &value);
+        let from_baseline = values.iter().map(|value| (BASELINE, value.clone()));
+        let variants = self.vary(design, setting.key, from_baseline);
+        for (value, variant) in values.into_iter().zip(variants) {
             if Some(&value) == reserve.as_ref() {
                 reserved = Some(variant);
             }
@@ -149,32 +145,38 @@ impl Planner<'_> {
 
     /// Adds copies of these variants with a half and a quarter of the state.
     pub(super) fn add_smaller_states(&self, design: &mut Design, variants: &[usize]) {
-        for (divisor, &full) in STATE_DIVISORS.into_iter().cartesian_product(variants) {
+        for divisor in STATE_DIVISORS {
             let bytes = design.prefill_bytes / divisor / VALUE * VALUE;
-            let variant = self.add_variant(design, full, STATE_SIZE, &Size(bytes).to_string());
-            design.smaller.push(SmallerState {
-                variant,
-                full,
-                bytes,
-            });
+            let sizes = variants.iter().map(|full| (*full, Size(bytes).to_string()));
+            let smaller = self.vary(design, STATE_SIZE, sizes);
+            for (variant, &full) in smaller.into_iter().zip(variants) {
+                design.smaller.push(SmallerState {
+                    variant,
+                    full,
+                    bytes,
+                });
+            }
         }
     }
 
-    /// Returns the variant that differs from `base` in one setting, and adds it if it is new.
-    fn add_variant(&self, design: &mut Design, base: usize, key: &str, value: &str) -> usize {
-        let mut changes = design.variants[base].clone();
-        if self
-            .plan
-            .settings
-            .get(key)
-            .is_none_or(|current| current != value)
-        {
-            changes.insert(key.to_owned(), value.to_owned());
-        }
-        let known = design.variants.iter().position(|known| *known == changes);
-        known.unwrap_or_else(|| {
-            design.variants.push(changes);
-            design.variants.len() - 1
-        })
+    /// Returns, for each pair of a variant and a value of `key`, the variant that differs only in that value. Adds those that are new.
+    fn vary(
+        &self,
+        design: &mut Design,
+        key: &str,
+        pairs: impl Iterator<Item = (usize, String)>,
+    ) -> Vec<usize> {
+        let mut positions: HashMap<_, usize> = design.variants.iter().cloned().zip(0..).collect();
+        let varied = pairs.map(|(base, value)| {
+            let mut changes = design.variants[base].clone();
+            if self.plan.settings.get(key) != Some(&value) {
+                changes.insert(key.to_owned(), value);
+            }
+            *positions.entry(changes).or_insert_with_key(|changes| {
+                design.variants.push(changes.clone());
+                design.variants.len() - 1
+            })
+        });
+        varied.collect()
     }
 }
