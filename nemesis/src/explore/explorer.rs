@@ -81,6 +81,8 @@ pub(crate) struct RoundState {
     pub is_ending: bool,
     /// Whether the time of the search is so long over that the current episode skips its remaining steps.
     pub is_overdue: bool,
+    /// Whether it is stopped to relieve an overloaded machine.
+    pub is_shed: bool,
     pub max_repetitions: Option<usize>,
     pub avoided: Avoided,
 }
@@ -356,6 +358,11 @@ impl Explorer {
     pub fn cut_round(&self) {
         self.round().is_overdue = true;
         self.end_round();
+    }
+
+    /// Records that its round is about to be stopped to relieve the machine, so that another round takes up its scenario.
+    pub fn shed_round(&self) {
+        self.round().is_shed = true;
     }
 
     /// Returns the points after which the disks of its round sync for the store.

@@ -248,6 +248,14 @@ impl Scheduler {
         }
     }
 
+    /// Records an episode that was stopped through no fault of the store. If it was its scenario's first, that is due again.
+    pub fn cancel(&mut self, name: &str) {
+        if let Some(entry) = self.entry(name) {
+            entry.running = entry.running.saturating_sub(1);
+            entry.has_started = entry.running + entry.ended > 0;
+        }
+    }
+
     /// Returns whether a task has never been started, or never with one of the round's options.
     pub fn is_new_task(&self, name: &str, round: &Conditions) -> bool {
         let tried = self.task_options.get(name);

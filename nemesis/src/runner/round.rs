@@ -392,8 +392,12 @@ impl<'r, 'a> Round<'r, 'a> {
         summary.planned += episode.schedule.len();
         summary.replay.extend(episode.schedule.iter().cloned());
         let state = &mut *self.explorer.state();
-        let has_points = state.sites.coverage().1 > 0;
-        state.scheduler.charge(scenario, &episode, has_points);
+        if self.explorer.round().is_shed && !is_verified {
+            state.scheduler.cancel(scenario);
+        } else {
+            let has_points = state.sites.coverage().1 > 0;
+            state.scheduler.charge(scenario, &episode, has_points);
+        }
         // An episode without faults has shown nothing, unless its scenario is meant to leave the cluster alone.
         let inject = episode.scenario.as_ref().and_then(Scenario::own_injection);
         let is_idle = inject.is_some_and(|inject| inject.observe_ms.is_some());

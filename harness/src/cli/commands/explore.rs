@@ -39,7 +39,7 @@ pub struct Explore {
     /// Search until every action was tried at every crash point, or until --for is over if that is given
     #[arg(long)]
     pub until_covered: bool,
-    /// Number of clusters at once, which is lowered while the CPUs are overloaded [default: as many as fit, up to 4 for each CPU]
+    /// Number of clusters at once, which is lowered while the CPUs are overloaded [default: as many as fit, up to 8 for each CPU]
     #[arg(long, short, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1_000))]
     pub jobs: Option<u16>,
     /// Directory name below the run store

@@ -306,9 +306,10 @@ impl<'a> Dispatcher<'a> {
         }
         // The injections of a stopped round may stay undecided, so this takes the newest round that has the fewest.
         let newest_first = live.into_iter().rev();
-        if let Some((_, stop)) =
+        if let Some((explorer, stop)) =
             newest_first.min_by_key(|(explorer, _)| explorer.injections_of_round())
         {
+            explorer.shed_round();
             stop.send_replace(true);
         }
     }

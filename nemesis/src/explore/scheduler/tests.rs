@@ -76,6 +76,22 @@ fn every_scenario_starts_before_any_repeats_and_then_the_weights_decide() {
 }
 
 #[test]
+fn a_scenario_whose_first_episode_was_cancelled_comes_next() {
+    let mut scheduler = scheduler(&["catch-up", "other-fault", "idle"]);
+    let first = next(
+        &mut scheduler,
+        &Conditions::permissive(),
+        &Avoided::default(),
+    );
+    scheduler.cancel(&first);
+    assert_eq!(run(&mut scheduler, 1, true, |_| 1), ["catch-up"]);
+
+    // A scenario that has ended once does not jump the queue.
+    scheduler.cancel("catch-up");
+    assert_eq!(run(&mut scheduler, 1, true, |_| 1), ["other-fault"]);
+}
+
+#[test]
 fn rounds_that_begin_together_choose_different_scenarios() {
     let mut scheduler = scheduler(&["steady", "request-error", "takeover", "catch-up"]);
     let (round, avoided) = (Conditions::permissive(), Avoided::default());

@@ -192,6 +192,9 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
                     is_skipping = true;
                 }
                 Err(Halt::Stopped) => {
+                    if self.round.explorer.round().is_shed {
+                        self.abandon("its round was stopped on an overloaded machine".into());
+                    }
                     // A repetition would fill in what is still open with a new draw.
                     if step.is_filled_in() {
                         filled.push(step);

@@ -7,10 +7,12 @@ use super::chain::Chain;
 use super::unsynced::CaughtUp;
 use crate::cluster::servers::STATUS_TIMEOUT;
 use crate::explore::pace::{
-    POINT_TIMEOUT, SETTLING_TIME, SLOW_POLL_INTERVAL, SNAPSHOT_TIME, WARM_UP, poll_pause,
+    GRACE_TIME, POINT_TIMEOUT, SETTLING_TIME, SLOW_POLL_INTERVAL, SNAPSHOT_TIME, WARM_UP,
+    poll_pause,
 };
 use crate::explore::sites::{Choice, Scope};
 use crate::explore::{Action, Phase, Role, Site};
+use crate::faults::lag::Witness;
 use crate::points::{PointSource, Selection, Trap, source};
 use crate::runner::stopped;
 use crate::scenario::draw::SnapshotRate;
@@ -21,6 +23,9 @@ use testbed::NodeId;
 use testbed::disk::Point;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep};
+
+/// Maximum time to wait for the log line of a snapshot transfer. A NATS server needs over a second just to reconnect.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) struct Window {
     pub phase: Phase,
@@ -389,6 +394,10 @@ impl Round<'_, '_> {
             End::Elected(timeout) => {
                 let _ = tokio::time::timeout(*timeout, self.await_election(window)).await;
             }
+            // Without indexes, a server gets as long as a new cluster does.
+            End::Applied(0) => {
+                tokio::join!(sleep(WARM_UP), self.await_logged_transfer(window));
+            }
             End::Applied(goal) => {
                 // The observer decides whether the server is stuck.
                 let caught_up = self.await_applied(&window.nodes[0].0, *goal);
@@ -408,12 +417,23 @@ impl Round<'_, '_> {
         }
     }
 
-    /// Returns when the server has applied this index, or has exited. Without indexes, it gets as long as a new cluster does.
+    /// Returns when a store that logs its snapshot transfers has logged one for a catch-up, or evidently needs none.
+    async fn await_logged_transfer(&self, window: &Window) {
+        if window.phase != Phase::CatchUp {
+            return;
+        }
+        let Ok(witness) = Witness::new(self.run.ctx, &window.nodes[0].0).await else {
+            return;
+        };
+        let deadline = Instant::now() + TRANSFER_TIMEOUT;
+        while witness.installed_count().await == Some(0) && Instant::now() < deadline {
+            sleep(GRACE_TIME).await;
+        }
+    }
+
+    /// Returns when the server has applied this index, or has exited.
     async fn await_applied(&self, node: &NodeId, goal: u64) {
         let ctx = self.run.ctx;
-        if goal == 0 {
-            return sleep(WARM_UP).await;
-        }
         while !matches!(ctx.running(node).await, Ok(None)) {
             let process = ctx.process(node);
             let status = ctx.status(node, STATUS_TIMEOUT).await.ok();
