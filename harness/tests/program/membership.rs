@@ -1,6 +1,7 @@
 //! Servers of described stores that lag, are removed, lose their disks or join late.
 
 use crate::blame::run_expecting;
+use crate::faults::can_inject;
 use crate::runs::cluster_permit;
 use crate::sandbox::Sandbox;
 use crate::shipper::{run, sandbox};
@@ -23,6 +24,35 @@ fn the_switch_and_a_log_line_prove_a_snapshot_transfer_without_any_counter() {
         assert_eq!(proof["proved_by"], "log line, switch", "{proof}");
         assert!(proof["received_bytes"].as_u64() < proof["missed_bytes"].as_u64());
     }
+}
+
+#[test]
+fn the_catch_up_of_a_scenario_lasts_until_a_late_transfer_is_logged() {
+    let Some(sandbox) = sandbox("") else { return };
+    if !can_inject("power-loss") {
+        return;
+    }
+    let late = include_str!("../stores/shipper.yaml")
+        .replace("\nserver:\n", "\nserver:\n  files: {reconnects-late: ''}\n");
+    sandbox.write(
+        "shipper.yaml",
+        &(late + "snapshots: {installed: [installed a snapshot]}"),
+    );
+    sandbox.write(
+        "return.yaml",
+        "steps:
+  - name: {as: absent, from: followers}
+  - wait: {ms: 2000} # The first start is late too.
+  - fault: {kind: kill, target: absent}
+  - write: {to: leader, count: 5}
+  - inject: {phase: catch-up, on: absent, healing: absent, hits: []}
+  - situation: {name: snapshot-transfer, proof: {installed-snapshot: absent}}",
+    );
+    let _permit = cluster_permit();
+    let command = "test --system shipper.yaml --set retained=1 --scenario return.yaml --time 5s -q";
+    run_expecting(&sandbox, command, 0);
+    let reason = sandbox.results()["checks"]["scenario"]["reason"].to_string();
+    assert!(reason.contains("installed 1 snapshot"), "{reason}");
 }
 
 #[test]

@@ -83,6 +83,8 @@ class Store:
             return {"value": self.state.get(key), "members": sorted(self.members)}
 
     def follow(self):
+        if os.path.exists("reconnects-late"):
+            time.sleep(3)
         while not self.leads:
             time.sleep(0.05)
             try:
