@@ -16,6 +16,7 @@ mod disk;
 mod durability;
 mod earlier;
 mod earlier_054ccd3d;
+mod earlier_0_4;
 mod earlier_54903f12;
 mod earlier_c75d68da;
 mod earlier_eef58b34;
