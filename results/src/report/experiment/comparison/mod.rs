@@ -19,14 +19,45 @@ use crate::report::document::{
 use itertools::Itertools;
 use maud::Html;
 
-const METHOD: &str = "A round gives every side the same operations, data, faults and seed, in random order, and each trial has a new cluster. \
-    In one checked run, the leader is killed, isolated and frozen, each time until another server has taken over, and then a follower \
-    is isolated until it needs a snapshot. Clients can still reach an isolated leader. A recovery ends with the first write that another \
-    server acknowledges. In a second run, all servers lose what they have not synced, as if the kernel had written nothing back by itself. \
-    A third cluster loads the state, which gives its memory and disk, and restarts with a cold page cache. After a warm-up, it gets writes \
-    at fixed rates, whose latency counts from when each was due. The sustained rate is what it acknowledges while it is offered more. \
-    A side is marked as best if a t-test shows that it is at least 10 % better than each other side. \
-    Identical sides get such a mark, in any row, in at most 5 % of the comparisons.";
+/// The sentences of the method. One that lists faults is shown only if the comparison has one of them.
+const METHOD: [(&[Fault], &str); 9] = [
+    (
+        &[],
+        "A round gives every side the same operations, data, faults and seed, in random order, and each trial has a new cluster.",
+    ),
+    (
+        &[Fault::KillLeader, Fault::Partition, Fault::PauseLeader],
+        "The failovers share one checked run. The leader stays away until another server has taken over, and a recovery ends with the \
+         first write that another server acknowledges.",
+    ),
+    (
+        &[Fault::Partition],
+        "Clients can still reach an isolated leader.",
+    ),
+    (
+        &[Fault::Lag],
+        "A follower is isolated until it needs a snapshot.",
+    ),
+    (
+        &[Fault::PowerLoss],
+        "In a separate run, all servers lose what they have not synced, as if the kernel had written nothing back by itself.",
+    ),
+    (
+        &[Fault::Control],
+        "A cluster without checks loads the state, which gives its memory and disk.",
+    ),
+    (&[Fault::KillAll], "It restarts with a cold page cache."),
+    (
+        &[Fault::Control],
+        "After a warm-up, it gets writes at fixed rates, whose latency counts from when each was due. The sustained rate is what it \
+         acknowledges while it is offered more.",
+    ),
+    (
+        &[],
+        "A side is marked as best if a t-test shows that it is at least 10 % better than each other side. Identical sides get such a \
+         mark, in any row, in at most 5 % of the comparisons.",
+    ),
+];
 
 /// A comparison with its standings.
 pub struct ComparisonReport<'a> {
@@ -85,11 +116,20 @@ impl<'a> ComparisonReport<'a> {
                 Section::new("remarks", "Remarks").push(Block::List(texts(self.remarks()))),
                 self.conditions(),
                 self.loads(),
-                method(experiment, METHOD),
+                method(experiment, &self.explanation()),
             ],
             footer: footer(&experiment.version, &Vec::from_iter(files)),
             ..Document::default()
         }
+    }
+
+    fn explanation(&self) -> String {
+        let cells = &self.experiment.cells;
+        let applies = |faults: &[Fault]| {
+            faults.is_empty() || cells.iter().any(|cell| faults.contains(&cell.fault))
+        };
+        let sentences = METHOD.iter().filter(|(faults, _)| applies(faults));
+        sentences.map(|(_, sentence)| sentence).join(" ")
     }
 
     fn sides(&self) -> std::ops::Range<usize> {
@@ -191,7 +231,7 @@ impl<'a> ComparisonReport<'a> {
         if let Some(names) = listed(&Vec::from_iter(
             limited.map(|(side, _)| self.name(side).to_owned()),
         )) {
-            remarks.push(format!("The harness limited the rate of {names}, so the sustained rates are not ranked. More cores, or separate machines, lift that limit."));
+            remarks.push(format!("The harness or other programs may have limited the rate of {names}, so the sustained rates are not ranked. More cores, or separate machines, help."));
         }
         remarks
     }

@@ -47,6 +47,15 @@ fn each_side_gets_a_sentence_and_a_column() {
 }
 
 #[test]
+fn the_method_describes_only_the_faults_of_the_comparison() {
+    let experiment = comparison(&["fast", "slow"]);
+    let method = ComparisonReport::new(&experiment).explanation();
+    assert!(method.contains("until it needs a snapshot"), "{method}");
+    assert!(!method.contains("not synced"), "{method}");
+    assert!(!method.contains("cold page cache"), "{method}");
+}
+
+#[test]
 fn a_documented_trade_off_is_no_violation_and_hides_none() {
     let mut experiment = comparison(&["a", "b"]);
     for check in trials(&mut experiment, 0).filter_map(|trial| trial.check.as_mut()) {
@@ -114,7 +123,10 @@ fn a_rate_that_the_harness_limits_is_a_bound_and_is_not_ranked() {
             .best,
         None
     );
-    assert!(report.remarks()[0].starts_with("The harness limited the rate of b"));
+    assert!(
+        report.remarks()[0]
+            .starts_with("The harness or other programs may have limited the rate of b")
+    );
 }
 
 #[test]
