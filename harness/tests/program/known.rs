@@ -163,30 +163,32 @@ fn a_night_is_green_with_an_accepted_mistake_and_red_for_a_second() {
         return;
     };
     let _permit = cluster_permit();
-    let (_, found) = explore(
-        &sandbox,
-        "leftover-trusted",
-        &format!("{NIGHT} --for 3m"),
-        INVALID,
+    // The first kill is harmless unless the old snapshot is already gone. The second leaves an empty manifest behind.
+    let kills = ["before", "after"].map(|when| {
+        let hit = format!("{{action: kill, at: {when} create MANIFEST.tmp}}");
+        sandbox.write(
+            &format!("{when}.yaml"),
+            &format!("steps: [{{inject: {{phase: steady, hits: [{hit}]}}}}]"),
+        );
+        format!("--scenario {when}.yaml")
+    });
+    let night = format!(
+        "{NIGHT} {} --only before,after --set snapshot.every=30",
+        kills.join(" ")
     );
+    let search = |flags: &str, expected| {
+        let flags = format!("{night} {flags}");
+        explore(&sandbox, "leftover-trusted", &flags, expected)
+    };
+    let (_, found) = search("--for 3m", INVALID);
     run(
         &sandbox,
         &format!("accept {found} --issue https://example.org/7 --known known.yaml"),
         VALID,
     );
-    let (summary, _) = explore(
-        &sandbox,
-        "leftover-trusted",
-        &format!("{NIGHT} --for 15s"),
-        VALID,
-    );
+    let (summary, _) = search("--for 15s", VALID);
     assert_eq!(states(&summary), ["known"]);
-    let (summary, _) = explore(
-        &sandbox,
-        "leftover-trusted",
-        &format!("{NIGHT} --for 3m --set also=snapshot-removed-early"),
-        INVALID,
-    );
+    let (summary, _) = search("--for 3m --set also=snapshot-removed-early", INVALID);
     let advice = summary["findings"][0]["resembles"].as_str().unwrap();
     assert!(
         advice.contains("No such file") && advice.contains("to its `errors`"),
