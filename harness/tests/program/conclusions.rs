@@ -54,7 +54,7 @@ fn a_test_that_does_not_fit_into_the_budget_is_not_judged() {
     let sandbox = sandbox_with(SUITE);
     let stdout = run_unknown(&sandbox, "suite two.yaml --for 7s -q --junit junit.xml");
     assert!(
-        stdout.contains("1 test never ran") && stdout.contains("Raise --for"),
+        stdout.contains("1 test has no result") && stdout.contains("Raise --for"),
         "{stdout}"
     );
     let junit = read(&sandbox, "junit.xml");

@@ -31,7 +31,7 @@ fn a_suite_run_that_never_ran_one_of_its_tests_is_now_unknown() {
     assert_eq!(stored["outcome"], "valid");
     project.run(&format!("report {suite_run}"), 0);
     let summary = project.read(&format!("{suite_run}/summary.md"));
-    assert!(summary.contains("1 test never ran"), "{summary}");
+    assert!(summary.contains("1 test has no result"), "{summary}");
 }
 
 #[test]

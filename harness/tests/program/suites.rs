@@ -301,7 +301,7 @@ fn an_interrupted_suite_run_reports_missing_runs_and_how_to_resume() {
     let output = running.wait_with_output().unwrap();
     let stdout = String::from_utf8_lossy(&output.stdout);
     assert_eq!(output.status.code(), Some(2), "{stdout}");
-    assert!(stdout.contains("were not executed"), "{stdout}");
+    assert!(stdout.contains("no result"), "{stdout}");
     assert!(stdout.contains("--resume"), "{stdout}");
     let suite_run = suite_run(&sandbox, "quick");
     assert_eq!(document(&suite_run.join("results.json"))["finished"], false);
@@ -320,7 +320,7 @@ fn a_time_budget_goes_to_the_tests_with_the_fewest_runs() {
     // Less than the shortest run is expected to take.
     let (code, stdout, stderr) = sandbox.run(&[&args[..], &["2s"]].concat());
     assert_eq!(code, 2, "{stderr}");
-    assert!(stdout.contains("no run was executed"), "{stdout}");
+    assert!(stdout.contains("no run has a result"), "{stdout}");
     for _ in 0..2 {
         let (code, _, stderr) = sandbox.run(&[&args[..], &["10s"]].concat());
         assert_eq!(code, 0, "{stderr}");

@@ -43,7 +43,7 @@ pub struct Summary {
     pub resume: String,
     pub tests: Vec<TestSummary>,
     pub violations: Vec<Violation>,
-    /// Planned runs that were not executed. With a time budget, one run of each test is planned.
+    /// Planned runs that did not begin, or were interrupted. With a time budget, one run of each test is planned.
     pub missing: Vec<Missing>,
     /// The parts that a merge lacked, or that had not finished, each with the reason.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
@@ -82,7 +82,7 @@ impl<'de> Deserialize<'de> for Summary {
 pub enum Outcome {
     /// Every run was valid and met its thresholds.
     Valid,
-    /// A run was inconclusive, a threshold was undecided, or a planned run was not executed.
+    /// A run was inconclusive, a threshold was undecided, or a planned run has no result.
     #[default]
     Unknown,
     /// A run could not be executed. That makes its suite run unknown.
@@ -255,8 +255,11 @@ impl Summary {
             "run missed a threshold",
             "runs missed thresholds",
         );
+        // An inconclusive run is counted once, whatever it has left undecided.
+        let judged = (self.original_runs())
+            .filter(|run| matches!(run.ended, RunOutcome::Valid | RunOutcome::Invalid));
         part(
-            self.original_runs()
+            judged
                 .filter(|run| run.undecided().next().is_some())
                 .count(),
             "run left a threshold undecided",
@@ -272,11 +275,16 @@ impl Summary {
             "run was inconclusive",
             "runs were inconclusive",
         );
+        // The runs of a test without any result are counted as that test.
+        let unrun = Vec::from_iter(self.tests.iter().filter(|test| test.runs == 0));
+        let missing =
+            (self.missing.iter()).filter(|run| unrun.iter().all(|test| test.name != run.test));
         part(
-            self.missing.len(),
-            "planned run was not executed",
-            "planned runs were not executed",
+            missing.count(),
+            "planned run has no result",
+            "planned runs have no result",
         );
+        part(unrun.len(), "test has no result", "tests have no result");
         part(
             (self.watched.iter())
                 .filter(|watch| watch.outcome().status() == Some(Status::Unknown))
@@ -285,10 +293,6 @@ impl Summary {
             "regression thresholds were not judged",
         );
         let all = self.original_runs().count();
-        let unrun = self.tests.iter().filter(|test| test.runs == 0).count();
-        if all > 0 {
-            part(unrun, "test never ran", "tests never ran");
-        }
         part(
             self.incomplete_parts.len(),
             "part is missing or unfinished",
@@ -300,7 +304,7 @@ impl Summary {
             parts.push("all are valid so far, but the suite run has not finished".to_owned());
         }
         let sentence = match (parts.is_empty(), all) {
-            (true, 0) => "no run was executed".to_owned(),
+            (true, 0) => "no run has a result".to_owned(),
             (true, 1) => "the only run is valid and met its thresholds".to_owned(),
             (true, _) => format!("all {all} runs are valid and met their thresholds"),
             (false, 1) => format!("of 1 run: {}", parts.join(", ")),

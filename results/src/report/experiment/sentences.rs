@@ -253,15 +253,17 @@ impl Report<'_> {
                 self.shortfall(current)
             );
         }
-        let undecided = self
-            .summary
-            .rows
-            .iter()
-            .filter(is_undecided)
-            .min_by_key(|row| !row.has_samples());
-        let why = undecided.map_or(String::new(), |row| {
+        let shown = self.rows().into_iter().filter(is_undecided);
+        let why = if let Some(row) = shown.min_by_key(|row| !row.has_samples()) {
             format!(": with {}, {}", row.name, self.shortfall(row))
-        });
+        } else if let Some(reserve) = self.summary.rows.iter().find(is_undecided) {
+            format!(
+                ": the measured ones miss it, and {} was not tried",
+                reserve.name
+            )
+        } else {
+            String::new()
+        };
         format!("It is undecided whether any setting meets {targets}{why}.")
     }
 

@@ -26,8 +26,12 @@ pub fn render(summary: &Summary, findings: &[FindingStatus]) -> String {
         text += &annotation(level, &title, &failure.lines());
     }
     for test in summary.missing.iter().map(|run| &run.test).unique() {
-        let title = format!("{}: not executed: {test}", summary.name);
-        text += &annotation("warning", &title, "a planned run was not executed");
+        let title = format!("{}: no result: {test}", summary.name);
+        text += &annotation(
+            "warning",
+            &title,
+            "a planned run did not begin, or was interrupted",
+        );
     }
     for item in summary.conclude_whole().items {
         let title = format!(

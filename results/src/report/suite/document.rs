@@ -179,7 +179,7 @@ fn not_judged(summary: &Summary) -> Section {
     let parts = summary.incomplete_parts.iter();
     let parts = parts.map(|(part, why)| format!("part {part}: {why}"));
     let runs = summary.missing.iter();
-    let runs = runs.map(|run| format!("{}, seed {}: not executed", run.test, run.seed));
+    let runs = runs.map(|run| format!("{}, seed {}: no result", run.test, run.seed));
     let bounds = summary
         .conclusion
         .with_outcome(conclusion::Outcome::NotTested);

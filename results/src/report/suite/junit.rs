@@ -97,7 +97,7 @@ fn case(summary: &Summary, test: &TestSummary, failures: &[TestFailure]) -> Case
         };
         format!("seed {}{before}: {} {}", run.seed, outcome_of(run), run.run)
     });
-    let seeds = executed.chain(missing().map(|run| format!("seed {}: not executed", run.seed)));
+    let seeds = executed.chain(missing().map(|run| format!("seed {}: no result", run.seed)));
     Case {
         class: format!("{}.{}", summary.name, test.name),
         name: test.name.clone(),

@@ -132,7 +132,16 @@ fn failing(suite_runs: &[SuiteRun], findings: &[FindingStatus], links: Links) ->
             ran.iter().take_while(has_failed).count(),
             ran.iter().filter(has_failed).count(),
         );
-        let since = Text::from("Failing since ")
+        let is_inconclusive = |suite_run: &&SuiteRun| {
+            let failure = suite_run.failure(&test.name);
+            failure.is_some_and(|failure| failure.outcome == Outcome::Unknown)
+        };
+        let state = if ran[..streak].iter().all(is_inconclusive) {
+            "Inconclusive"
+        } else {
+            "Failing"
+        };
+        let since = Text::from(format!("{state} since "))
             + ran[streak - 1].linked_start_time(links)
             + format!(", {}. ", pluralize(streak, "suite run"));
         let passed = match ran.get(streak) {
@@ -148,7 +157,7 @@ fn failing(suite_runs: &[SuiteRun], findings: &[FindingStatus], links: Links) ->
                 Text::from("It last passed ")
                     + passed.linked_start_time(links)
                     + other.unwrap_or_default()
-                    + format!("; it failed in {all} of {} suite runs.", ran.len())
+                    + format!("; it did not pass in {all} of {} suite runs.", ran.len())
             }
         };
         let mut card = card(ran[0].summary, failure, links);
@@ -157,7 +166,7 @@ fn failing(suite_runs: &[SuiteRun], findings: &[FindingStatus], links: Links) ->
     });
     // Sort violations first, and then the most recent failures.
     let cards = cards.sorted_by_key(|(order, _)| *order);
-    Section::new("failing", "Failing").push_all(cards.map(|(_, card)| card))
+    Section::new("failing", "Not passing").push_all(cards.map(|(_, card)| card))
 }
 
 fn grid(suite_runs: &[SuiteRun], links: Links) -> Section {

@@ -135,8 +135,20 @@ fn a_test_is_failing_since_its_first_failure_after_it_last_passed() {
     for expected_text in [
         "UNKNOWN: Latest suite run has not finished",
         "[store] invalid because",
-        "Failing since 2026-01-03 02:00, 2 suite runs. It last passed 2026-01-02 02:00; it failed in 3 of 4 suite runs.",
+        "Failing since 2026-01-03 02:00, 2 suite runs. It last passed 2026-01-02 02:00; it did not pass in 3 of 4 suite runs.",
     ] {
         assert!(text.contains(expected_text), "{text}");
     }
+}
+
+#[test]
+fn a_test_with_only_unknown_results_is_not_called_failing() {
+    let runs = vec![run(1, "a", 1, RunOutcome::Unknown)];
+    let suite_runs = [Summary::new(&plan(&[("a", &[1])]), runs, false, Vec::new())];
+    let text =
+        super::overview::document("s", &suite_runs, &[], super::Links::Nowhere).terminal(false);
+    assert!(
+        text.contains("Inconclusive since") && !text.contains("Failing"),
+        "{text}"
+    );
 }

@@ -133,7 +133,15 @@ fn a_missing_planned_run_makes_the_suite_run_unknown() {
     assert_eq!(summary.outcome, Outcome::Unknown);
     assert!(!summary.finished);
     assert_eq!(summary.missing[0].seed, 2);
-    assert_eq!(summary.sentence, "of 1 run: 1 planned run was not executed");
+    assert_eq!(summary.sentence, "of 1 run: 1 planned run has no result");
+}
+
+#[test]
+fn a_test_without_any_result_is_counted_once() {
+    let runs = vec![run(1, "a", 1, RunOutcome::Valid)];
+    let plan = plan(&[("a", &[1]), ("b", &[1, 2])]);
+    let summary = Summary::new(&plan, runs, true, Vec::new());
+    assert_eq!(summary.sentence, "of 1 run: 1 test has no result");
 }
 
 #[test]

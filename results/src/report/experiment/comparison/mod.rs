@@ -9,10 +9,11 @@ mod table;
 mod tests;
 
 use super::{first_line, method, violation};
-use crate::amounts::{listed, or_else};
+use crate::amounts::{listed, or_else, pluralize};
 use crate::analysis::experiment::{Standing, Standings};
 use crate::records::conclusion::{Conclusion, Status};
 use crate::records::experiment::{Experiment, Fault, LoadStep, Metric, Side};
+use crate::records::measurement::Measurement;
 use crate::report::document::{
     Block, Card, Document, Facts, Rows, Section, Text, Tone, cited, footer, report_of, texts,
 };
@@ -233,7 +234,25 @@ impl<'a> ComparisonReport<'a> {
         )) {
             remarks.push(format!("The harness or other programs may have limited the rate of {names}, so the sustained rates are not ranked. More cores, or separate machines, help."));
         }
+        remarks.extend(
+            self.sides()
+                .filter_map(|side| self.missed_common_rate(side)),
+        );
         remarks
+    }
+
+    /// Says so if a side has fallen behind the common rate. Its latency then mostly measures the length of the load.
+    fn missed_common_rate(&self, side: usize) -> Option<String> {
+        let samples = &self.standings.row(Fault::Control, Metric::P50)?.sides[side].samples;
+        let is_bound = |sample: &&Measurement| matches!(sample, Measurement::AtLeast(_));
+        let missed = samples.iter().filter(is_bound).count();
+        (missed > 0).then(|| {
+            format!(
+                "{} fell behind the common rate in {missed} of {}, so its latency and CPU are lower bounds. Compare them with a lower --write-rate.",
+                self.name(side),
+                pluralize(samples.len(), "round")
+            )
+        })
     }
 
     fn conditions(&self) -> Section {

@@ -176,3 +176,19 @@ fn a_loss_in_one_round_of_three_shows_in_its_row_and_in_the_first_line() {
         "{text}"
     );
 }
+
+#[test]
+fn a_side_that_falls_behind_the_common_rate_gets_a_remark() {
+    let mut experiment = comparison(&["fast", "slow"]);
+    assert!(ComparisonReport::new(&experiment).remarks().is_empty());
+
+    let last_round = trials(&mut experiment, 1).filter(|trial| trial.round == 3);
+    for sample in last_round.flat_map(|trial| &mut trial.samples) {
+        if sample.metric == Metric::P50 {
+            sample.reading = AtLeast(2.0);
+        }
+    }
+    let remarks = ComparisonReport::new(&experiment).remarks();
+    assert_eq!(remarks.len(), 1, "{remarks:?}");
+    assert!(remarks[0].starts_with("slow fell behind the common rate in 1 of 3 rounds"));
+}
