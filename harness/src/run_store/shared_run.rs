@@ -486,15 +486,22 @@ pub(crate) fn learn_below(directory: &Path) -> Result<()> {
         let run = RunDir::open(&path)
             .ok()
             .filter(|_| contents == Contents::Run);
-        // Whoever needs a damaged run reports it.
-        if let Some(run) = run
-            && let Ok(text) = run.read_spec()
-            // Parsing thousands of specs would take seconds.
-            && !text.contains("\nredaction: ")
-            && let Ok(stored) = SavedSpec::parse(&text, "spec.yaml")
-        {
-            outcome = outcome.and(SharedRun::new(&run, stored).require_secrets());
+        if let Some(run) = run {
+            outcome = outcome.and(learn(&run));
         }
     }
     outcome
+}
+
+/// Like [`learn_below`], for one run.
+pub(crate) fn learn(run: &RunDir) -> Result<()> {
+    // Whoever needs a damaged run reports it.
+    if let Ok(text) = run.read_spec()
+        // Parsing thousands of specs would take seconds.
+        && !text.contains("\nredaction: ")
+        && let Ok(stored) = SavedSpec::parse(&text, "spec.yaml")
+    {
+        SharedRun::new(run, stored).require_secrets()?;
+    }
+    Ok(())
 }

@@ -58,9 +58,9 @@ fn refresh(store: &Store, id: &Id, cached: Option<(Stamp, Row)>) -> (Stamp, Row)
 }
 
 fn read(store: &Store, id: &Id, has_results: bool) -> Row {
-    if let Some(directory) = store.directory(id) {
+    if let Some(run) = store.run(id) {
         // The row shows nothing that would need a missing secret.
-        let _ = crate::run_store::shared_run::learn_below(&directory);
+        let _ = crate::run_store::shared_run::learn(&run);
     }
     let state = match has_results.then(|| results(store, id)) {
         Some(Ok(results)) => return Row::from_results(&id.to_string(), &results),
