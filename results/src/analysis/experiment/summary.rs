@@ -279,26 +279,32 @@ impl Experiment {
         row
     }
 
+    /// Returns the worst loss of a variant. Its kills do not stand in for a power loss that was planned but has no result.
     fn rpo(&self, variant: usize) -> Estimate {
         let own = self.readings(self.cells_of(variant), Metric::Rpo);
-        let durability = self.variants[variant].durability;
-        let is_planned = self.cells_of(variant).any(|cell| cell.fault.may_lose());
-        if is_planned
-            || durability == Some(Durability::Checkpointed)
-            || own.iter().any(|loss| loss.value() != Some(0.0))
-        {
+        let mut planned = self.cells_of(variant).filter(|cell| cell.fault.may_lose());
+        if !self.readings(planned.clone(), Metric::Rpo).is_empty() {
             return Estimate::worst(own);
         }
         // What a log loses does not depend on the interval, so the power losses of other variants apply.
-        let others = self.cells.iter().filter(|cell| {
-            cell.fault == Fault::PowerLoss && self.variants[cell.variant].durability == durability
+        let durability = self.variants[variant].durability;
+        let others_apply = durability != Some(Durability::Checkpointed)
+            && own.iter().all(|loss| loss.value() == Some(0.0))
+            && planned.clone().all(|cell| cell.fault == Fault::PowerLoss);
+        let mut others = self.cells.iter().filter(|cell| {
+            others_apply
+                && cell.fault == Fault::PowerLoss
+                && self.variants[cell.variant].durability == durability
         });
-        match Estimate::worst(self.readings(others, Metric::Rpo))
-            .reading
-            .estimate()
-        {
-            Some(seconds) => Estimate::from_reading(Measurement::Predicted(seconds), Vec::new()),
-            None => Estimate::worst(own),
+        match Estimate::worst(self.readings(others.clone(), Metric::Rpo)).reading {
+            Measurement::Measured(seconds) | Measurement::Predicted(seconds) => {
+                Estimate::from_reading(Measurement::Predicted(seconds), Vec::new())
+            }
+            bound @ Measurement::AtLeast(_) => Estimate::from_reading(bound, Vec::new()),
+            _ if planned.next().is_some() || others.next().is_some() => {
+                Estimate::worst(own.into_iter().map(Measurement::as_lower_bound).collect())
+            }
+            _ => Estimate::worst(own),
         }
     }
 

@@ -178,6 +178,40 @@ fn a_longer_interval_that_loses_more_needs_an_rpo_that_allows_it() {
 }
 
 #[test]
+fn kills_without_a_loss_do_not_stand_in_for_a_power_loss() {
+    // Only the first variant plans a power loss, and with half of the user's state.
+    for (loss, expected, status) in [
+        (Some(0.0), [Measured(0.0), Predicted(0.0)], Met),
+        (Some(2.0), [AtLeast(2.0); 2], Missed),
+        (None, [AtLeast(0.0); 2], Undecided),
+    ] {
+        let mut experiment = Experiment {
+            state_bytes: 1_000,
+            ..Experiment::default()
+        };
+        experiment.targets.rpo_s = Some(0.0);
+        for interval in [1_000, 3_000] {
+            let variant = experiment.add_variant(interval);
+            experiment.plant(variant, Fault::KillAll, &[(Metric::Rpo, 0.0)]);
+        }
+        let number = experiment.cells.len() as u32 + 1;
+        experiment.cells.push(Cell {
+            state_bytes: 500,
+            ..Cell::new(number, 0, Fault::PowerLoss, Method::Crash)
+        });
+        if let Some(seconds) = loss {
+            let mut trial = Trial::new(number, 1);
+            trial.add(Metric::Rpo, Measured(seconds));
+            experiment.trials.push(trial);
+        }
+        let rows = Summary::new(&experiment).rows;
+        for (row, reading) in rows.iter().zip(expected) {
+            assert_eq!((row.rpo.reading, row.status), (reading, status), "{loss:?}");
+        }
+    }
+}
+
+#[test]
 fn no_value_wins_because_the_current_one_was_not_measured() {
     let mut experiment = tuning(Some(5.0));
     experiment.forget(2);

@@ -151,6 +151,19 @@ fn an_experiment_without_samples_has_a_report() {
 }
 
 #[test]
+fn an_interval_that_was_kept_in_reserve_is_named_as_not_tried() {
+    let mut experiment = tuning(Some(0.54));
+    experiment.forget(0);
+    let reserve = experiment.cells.iter_mut().filter(|cell| cell.variant == 0);
+    reserve.for_each(|cell| cell.wanted = 0);
+    let text = terminal(&experiment);
+    assert!(
+        text.contains("the measured ones miss it, and every=1000 was not tried"),
+        "{text}"
+    );
+}
+
+#[test]
 fn there_is_no_advice_if_the_checks_are_unknown() {
     let mut experiment = checked_tuning(Some(0.9));
     for check in experiment
