@@ -50,6 +50,7 @@ pub use faults::members::Change;
 pub use faults::slow_link::Quality;
 pub use faults::task::{TRANSFER_TASK, TaskOutcome, TaskResult};
 pub use faults::upgrade::Direction;
+pub use faults::wipe::AFTER_LAST_STEP;
 pub use planning::capability::{
     Capabilities, available, check, check_faults, need_archive, need_archive_disk, need_disks,
 };

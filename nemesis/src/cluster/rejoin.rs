@@ -9,6 +9,7 @@ use crate::faults::kill;
 use crate::{Context, Effect, Error, Result, View, proof_from};
 use parking_lot::Mutex;
 use serde_json::{Map, Value, json};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use systems::ServerStatus;
 use testbed::NodeId;
@@ -29,6 +30,8 @@ pub(crate) struct AbsentServer {
     is_empty: bool,
     /// Whether its node is ready for the start of the server.
     is_prepared: bool,
+    /// Whether it has stayed a member, and the store's last step for a server without data has been performed.
+    is_finished: AtomicBool,
     snapshots: Mutex<SnapshotCounter>,
 }
 
@@ -40,6 +43,7 @@ impl AbsentServer {
             is_removed: false,
             is_empty: false,
             is_prepared: false,
+            is_finished: AtomicBool::new(false),
             snapshots: Mutex::new(SnapshotCounter::new(status)),
         }
     }
@@ -72,6 +76,13 @@ impl AbsentServer {
 
     pub fn is_empty(&self) -> bool {
         self.is_empty
+    }
+
+    /// Returns whether the server has exited by itself, although its rejoin had no step left.
+    pub async fn has_exited_after_last_step(&self, ctx: &Context) -> bool {
+        self.is_finished.load(Ordering::Relaxed)
+            && ctx.process(&self.node).is_some()
+            && matches!(ctx.running(&self.node).await, Ok(None))
     }
 
     /// Returns whether the removal has failed, so that a store that lists its members would refuse to add the server.
@@ -166,6 +177,7 @@ impl AbsentServer {
                 ctx.admin()?.add_member(node, timeout).await?;
             } else if self.is_empty {
                 ctx.servers()?.finish_rejoin(node, timeout).await?;
+                self.is_finished.store(true, Ordering::Relaxed);
             }
             let mut effect = Effect::nothing(ctx);
             if self.is_removed {

@@ -56,6 +56,8 @@ pub(crate) enum Flaw {
     Resets,
     /// The system can transfer leadership but cannot change its members.
     FixedMembers,
+    /// A server without data is only restarted, and stays a member.
+    RejoinsEmpty,
     /// No server starts.
     NoStarts,
     /// No link can be unblocked.

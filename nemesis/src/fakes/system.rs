@@ -175,6 +175,10 @@ impl Servers for FakeSystem {
         })
     }
 
+    fn rejoins_empty(&self) -> bool {
+        self.0.lock().has(Flaw::RejoinsEmpty)
+    }
+
     async fn wipe(&self, node: &NodeId) -> systems::Result<()> {
         let mut state = self.0.lock();
         assert!(!state.runs(node), "the data of a running server");

@@ -33,7 +33,7 @@ pub(crate) mod takeover;
 pub(crate) mod task;
 pub(crate) mod transfer;
 pub(crate) mod upgrade;
-mod wipe;
+pub(crate) mod wipe;
 
 use crate::FaultKind;
 use crate::planning::definition::Definition;

@@ -24,6 +24,9 @@ use std::time::Duration;
 use systems::ServerStatus;
 use testbed::NodeId;
 
+/// Part of the error of a wipe whose server has exited when nothing was left to do for it. Such a wipe excuses no failure.
+pub const AFTER_LAST_STEP: &str = "after the last step of its return";
+
 const FAILOVER_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -125,7 +128,12 @@ impl Nemesis for Wipe {
         let Some(absent) = &mut self.absent else {
             return self.kill.heal(ctx).await;
         };
-        let (mut effect, ..) = absent.start_and_catch_up(ctx).await?;
+        let (mut effect, ..) = match absent.start_and_catch_up(ctx).await {
+            Err(error) if absent.has_exited_after_last_step(ctx).await => {
+                return Err(Error::Failed(format!("{error}, {AFTER_LAST_STEP}")));
+            }
+            returned => returned?,
+        };
         let rejoin_method = if absent.is_removed() {
             "removal and addition"
         } else {

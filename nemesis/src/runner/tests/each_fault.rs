@@ -405,6 +405,20 @@ async fn a_wiped_server_is_removed_only_after_it_is_dead() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_wipe_reports_an_exit_after_its_last_step_only_if_the_server_has_stayed_a_member() {
+    let plan = plan(vec![fault(1, FaultKind::Wipe, Target::Follower)]);
+    for (flaws, has_no_step_left) in [
+        (&[Flaw::CrashesAtSnapshot, Flaw::RejoinsEmpty][..], true),
+        (&[Flaw::CrashesAtSnapshot], false),
+    ] {
+        let trial = trial(&plan, flaws, None).await;
+        let error = &trial.summary.failed[0].1;
+        assert!(error.contains("n3 exited"), "{error}");
+        assert_eq!(error.contains(crate::AFTER_LAST_STEP), has_no_step_left);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_membership_change_without_effect_fails() {
     let faults = plan(vec![members(Change::RemoveAdd, Target::Follower)]);
     let retained = trial(&faults, &[Flaw::NoRemovals], None).await;

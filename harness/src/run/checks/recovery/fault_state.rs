@@ -91,12 +91,13 @@ impl FaultState {
         };
         let error = record.error.as_deref().unwrap_or_default();
         let is_undone = fault.heal_began.is_none() && !error.contains(nemesis::NOT_UNDONE);
+        let has_no_step_left = error.contains(nemesis::AFTER_LAST_STEP);
         self.healing_failed |= fault.heal_began.is_some();
         match fault.consequences.failed_heal {
             FailedHeal::OverAtRestart => {
                 self.end(record.fault, fault.heal_began.unwrap_or(record.time));
             }
-            FailedHeal::StaysInForce if !is_undone => {}
+            FailedHeal::StaysInForce if !is_undone && !has_no_step_left => {}
             FailedHeal::OverAtFailure | FailedHeal::StaysInForce => {
                 self.end(record.fault, record.time)
             }
@@ -145,10 +146,10 @@ impl FaultState {
 mod tests {
     use super::*;
 
-    fn after_failed_healing(kind: &str) -> FaultState {
+    fn after_failed_healing(kind: &str, error: &str) -> FaultState {
         let mut state = FaultState::default();
         for (step, time) in [("intend", 1), ("effective", 2), ("heal", 5), ("failed", 9)] {
-            let record = serde_json::json!({"fault": 1, "step": step, "time": time, "kind": kind, "targets": ["n1"]});
+            let record = serde_json::json!({"fault": 1, "step": step, "time": time, "kind": kind, "targets": ["n1"], "error": error});
             state.note(&serde_json::from_value(record).unwrap());
         }
         state
@@ -156,9 +157,16 @@ mod tests {
 
     #[test]
     fn a_fault_whose_server_does_not_return_is_over_but_an_unhealed_partition_is_not() {
-        let power_loss = after_failed_healing("power-loss");
+        let power_loss = after_failed_healing("power-loss", "");
         assert_eq!((power_loss.in_force(), power_loss.free_since), (None, 5));
-        assert_eq!(after_failed_healing("partition").in_force(), Some(1));
-        assert_eq!(after_failed_healing("members").in_force(), Some(1));
+        assert_eq!(after_failed_healing("partition", "").in_force(), Some(1));
+        assert_eq!(after_failed_healing("members", "").in_force(), Some(1));
+    }
+
+    #[test]
+    fn a_wipe_that_cannot_be_healed_is_over_only_if_no_step_was_left() {
+        let in_force = |error| after_failed_healing("wipe", error).in_force();
+        assert_eq!(in_force("n1 exited while it was catching up"), Some(1));
+        assert_eq!(in_force(nemesis::AFTER_LAST_STEP), None);
     }
 }
