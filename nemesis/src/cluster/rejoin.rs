@@ -78,11 +78,9 @@ impl AbsentServer {
         self.is_empty
     }
 
-    /// Returns whether the server has exited by itself, although its rejoin had no step left.
-    pub async fn has_exited_after_last_step(&self, ctx: &Context) -> bool {
+    /// Returns whether all that is left of the rejoin is to wait for the server.
+    pub fn is_finished(&self) -> bool {
         self.is_finished.load(Ordering::Relaxed)
-            && ctx.process(&self.node).is_some()
-            && matches!(ctx.running(&self.node).await, Ok(None))
     }
 
     /// Returns whether the removal has failed, so that a store that lists its members would refuse to add the server.

@@ -58,6 +58,8 @@ pub(crate) enum Flaw {
     FixedMembers,
     /// A server without data is only restarted, and stays a member.
     RejoinsEmpty,
+    /// A server without data exits whenever it is sent a snapshot.
+    ExitsAfterWipe,
     /// No server starts.
     NoStarts,
     /// No link can be unblocked.
@@ -369,7 +371,8 @@ impl State {
             let is_queued = self.flaws.iter().any(covers);
             let server = self.servers.get_mut(&node).unwrap();
             let behind = server.last_index + 1 < first && !is_queued;
-            if behind && self.flaws.remove(&Flaw::CrashesAtSnapshot) {
+            let lacks_data = server.last_index == 0 && self.flaws.contains(&Flaw::ExitsAfterWipe);
+            if behind && (lacks_data || self.flaws.remove(&Flaw::CrashesAtSnapshot)) {
                 server.process.as_mut().unwrap().1 = ProcessState::Gone;
                 continue;
             }

@@ -24,7 +24,7 @@ use std::time::Duration;
 use systems::ServerStatus;
 use testbed::NodeId;
 
-/// Part of the error of a wipe whose server has exited when nothing was left to do for it. Such a wipe excuses no failure.
+/// Part of the error of a wipe whose server has not returned, although nothing was left to do for it. Such a wipe excuses no failure.
 pub const AFTER_LAST_STEP: &str = "after the last step of its return";
 
 const FAILOVER_TIMEOUT: Duration = Duration::from_secs(30);
@@ -129,7 +129,7 @@ impl Nemesis for Wipe {
             return self.kill.heal(ctx).await;
         };
         let (mut effect, ..) = match absent.start_and_catch_up(ctx).await {
-            Err(error) if absent.has_exited_after_last_step(ctx).await => {
+            Err(error) if absent.is_finished() => {
                 return Err(Error::Failed(format!("{error}, {AFTER_LAST_STEP}")));
             }
             returned => returned?,

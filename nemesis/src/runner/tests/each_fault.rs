@@ -408,8 +408,8 @@ async fn a_wiped_server_is_removed_only_after_it_is_dead() {
 async fn a_wipe_reports_an_exit_after_its_last_step_only_if_the_server_has_stayed_a_member() {
     let plan = plan(vec![fault(1, FaultKind::Wipe, Target::Follower)]);
     for (flaws, has_no_step_left) in [
-        (&[Flaw::CrashesAtSnapshot, Flaw::RejoinsEmpty][..], true),
-        (&[Flaw::CrashesAtSnapshot], false),
+        (&[Flaw::ExitsAfterWipe, Flaw::RejoinsEmpty][..], true),
+        (&[Flaw::ExitsAfterWipe], false),
     ] {
         let trial = trial(&plan, flaws, None).await;
         let error = &trial.summary.failed[0].1;
