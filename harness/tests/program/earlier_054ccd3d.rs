@@ -1,6 +1,7 @@
 //! Tests that what release 0.3.0 stored still opens, and that what it passed without judging no longer passes.
 
 use crate::disk::{UNKNOWN, VALID};
+use crate::faults::can_inject;
 use crate::fixtures::{self, Project, of_054ccd3d};
 use crate::runs::cluster_permit;
 use crate::tools::has;
@@ -67,6 +68,10 @@ fn experiments_keep_their_trials_and_their_targets() {
 
 #[test]
 fn a_comparison_of_two_variants_is_reported_with_the_same_results() {
+    // A resume checks that the machine could inject the comparison's faults.
+    if !can_inject("power-loss") {
+        return;
+    }
     project().resume_comparison_of_variants(of_054ccd3d::COMPARISON_OF_VARIANTS);
 }
 
