@@ -26,6 +26,20 @@ async fn play_and_cut(
     cut_after: Duration,
     stop_after: Duration,
 ) -> (Episode, Vec<FaultRecord>) {
+    let cut = async |explorer: &Explorer| {
+        tokio::time::sleep(cut_after).await;
+        explorer.cut_round();
+        tokio::time::sleep(stop_after - cut_after).await;
+    };
+    play_beside(cluster, steps, cut).await
+}
+
+/// The run is stopped when `beside` returns.
+async fn play_beside(
+    cluster: &FakeCluster,
+    steps: &str,
+    beside: impl AsyncFnOnce(&Explorer),
+) -> (Episode, Vec<FaultRecord>) {
     let dir = tempfile::tempdir().unwrap();
     let (ctx, explorer) = (
         cluster.context(dir.path()),
@@ -47,9 +61,7 @@ async fn play_and_cut(
         &supervisor,
     );
     let signal = async {
-        tokio::time::sleep(cut_after).await;
-        explorer.cut_round();
-        tokio::time::sleep(stop_after - cut_after).await;
+        beside(&explorer).await;
         sender.send_replace(true);
     };
     tokio::join!(running, signal);
@@ -59,6 +71,21 @@ async fn play_and_cut(
 }
 
 const NEVER: Duration = Duration::from_secs(600);
+
+#[tokio::test(start_paused = true)]
+async fn the_replicas_are_compared_only_when_no_request_is_open() {
+    let slow_write = async |explorer: &Explorer| {
+        let load = explorer.load();
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        load.record_invocation(0, crate::scenario::load::RequestKind::Write, false, 0);
+        tokio::time::sleep(Duration::from_secs(4)).await;
+        load.record_completion(0, true);
+        tokio::time::sleep(NEVER).await;
+    };
+    let steps = "[converge, {fault: {kind: kill, target: leader}}]";
+    let (_, faults) = play_beside(&FakeCluster::new(5), steps, slow_write).await;
+    assert!(faults[0].time >= 5_000_000_000, "{}", faults[0].time);
+}
 
 #[tokio::test(start_paused = true)]
 async fn a_graceful_stop_is_journaled_as_a_stop_and_its_server_returns() {

@@ -39,6 +39,12 @@ impl Play<'_, '_, '_> {
         if !self.round.run.unhealed.lock().is_empty() {
             return Err(Halt::Abandoned("a fault could not be healed".into()));
         }
+        // A request that is still open could change the data after the comparison, and the next one would blame the store.
+        let (load, timeout) = (
+            &self.round.load,
+            self.round.explorer.state().pace.write_timeout(),
+        );
+        let is_idle = self.until(timeout, || load.in_flight() == 0).await?;
         let comparison = self
             .round
             .run
@@ -63,7 +69,7 @@ impl Play<'_, '_, '_> {
                 Err(TryRecvError::Empty) => self.sleep(SLOW_POLL_INTERVAL).await?,
             }
         }
-        self.is_unchanged = true;
+        self.is_unchanged = is_idle;
         Ok(Acted::Yes)
     }
 
