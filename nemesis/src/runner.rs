@@ -62,6 +62,10 @@ pub trait Observer: Send {
     fn is_steady(&mut self) -> bool {
         true
     }
+    /// Returns whether any server has acknowledged a write that was sent after `since`. Used for pauses with `steady_within_ms`.
+    fn has_written(&mut self, _since: u64) -> bool {
+        true
+    }
     /// Returns whether a server other than `removed` has acknowledged a write that was sent after `since`. Used for faults
     /// with `failover_within_ms`.
     fn has_failed_over(&mut self, _removed: &NodeId, _since: u64) -> bool {
@@ -398,9 +402,7 @@ impl<'a> Run<'a> {
                 return Ok(Some(view));
             };
             let limit = if needs_leader && view.leader().is_none() {
-                self.ctx.servers().map_or(LEADER_TIMEOUT, |servers| {
-                    servers.startup_timeout().max(LEADER_TIMEOUT)
-                })
+                self.leader_timeout()
             } else {
                 SETTLE_TIMEOUT
             };
@@ -421,10 +423,26 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Waits up to `limit` until clients are served as they were before the fault.
+    fn leader_timeout(&self) -> Duration {
+        self.ctx.servers().map_or(LEADER_TIMEOUT, |servers| {
+            servers.startup_timeout().max(LEADER_TIMEOUT)
+        })
+    }
+
+    /// Waits for the first write after a fault, and then up to `limit` until clients are served as they were before it. A server
+    /// may respond long before it accepts writes.
     async fn until_steady(&self, limit: Duration) -> Result<()> {
+        let healed_at = self.ctx.clock.now();
+        let has_written = || self.observer.lock().has_written(healed_at);
+        self.wait_for(has_written, self.leader_timeout()).await?;
+        self.wait_for(|| self.observer.lock().is_steady(), limit)
+            .await
+    }
+
+    /// Waits up to `limit` until a condition holds, or the run is stopping.
+    async fn wait_for(&self, condition: impl Fn() -> bool, limit: Duration) -> Result<()> {
         let end = Instant::now() + limit;
-        while Instant::now() < end && !self.observer.lock().is_steady() {
+        while Instant::now() < end && !condition() {
             let next = end.min(Instant::now() + SETTLE_POLL_INTERVAL);
             if self.wait(next, None).await? == Flow::Stop {
                 break;

@@ -97,7 +97,8 @@ pub(crate) fn required_s(experiment: &Experiment) -> f64 {
 struct Turn {
     /// A doubt about a verdict is settled before anything else, and so is a question that may change the plan.
     is_routine: bool,
-    /// The round, except that a tuning's runs repeat their cells together, after the last planned round of crashes.
+    /// The round, except that a tuning's runs repeat their cells together. Required ones do so right after the first round, because
+    /// a whole run would not fit into what the crashes leave of a tight budget. Optional ones wait for the last round of crashes.
     stage: u32,
     /// Crashes come first, because they show what a store loses by design.
     is_run: bool,
@@ -124,13 +125,16 @@ fn turn(experiment: &Experiment, task: &Task, random: Option<usize>) -> Turn {
         !experiment.is_comparison() && cell.is_some_and(|cell| cell.method != Method::Crash);
     let is_joined = is_run && task.number > 1 && experiment.budget_s.is_some();
     let goes_first = task.number == 1 && cell.is_some_and(|cell| cell.goes_first);
+    let stage = if !is_joined {
+        task.number
+    } else if cell.is_some_and(|cell| cell.priority == 0) {
+        1
+    } else {
+        task.number.max(MIN_SAMPLES)
+    };
     Turn {
         is_routine: !(goes_first || is_next && awaits_own_run(experiment, task.cell)),
-        stage: if is_joined {
-            task.number.max(MIN_SAMPLES)
-        } else {
-            task.number
-        },
+        stage,
         is_run,
         round: task.number,
         priority: cell.map_or(0, |cell| if task.number == 1 { cell.priority } else { 0 }),

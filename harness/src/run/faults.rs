@@ -225,6 +225,10 @@ impl nemesis::Observer for StepForwarder {
             && self.level(CURRENT_WINDOW).is_as_good_as(&self.baselines)
     }
 
+    fn has_written(&mut self, since: u64) -> bool {
+        !self.sees_writes || self.listeners.recent.has_written(since)
+    }
+
     fn has_failed_over(&mut self, removed: &testbed::NodeId, since: u64) -> bool {
         !self.sees_writes
             || self

@@ -26,6 +26,9 @@ use std::path::{Path, PathBuf};
 /// The cell of a trial that only prepares others, such as the loading of a state.
 pub const PREPARATION: u32 = 0;
 
+/// A log counts as full at this share of its interval.
+pub(crate) const MIN_FILL: f64 = 0.75;
+
 pub type Store = SeriesDir<Experiment>;
 
 impl Header for Experiment {
@@ -475,9 +478,32 @@ impl Experiment {
 
     /// Returns the number of samples that count towards [`Cell::wanted`].
     pub fn sample_count(&self, cell: &Cell) -> u32 {
-        self.trials_of(cell.number)
-            .map(|trial| trial.sample_count(cell))
-            .sum()
+        let trials = self.timed_trials(cell).into_iter();
+        trials.map(|trial| trial.sample_count(cell)).sum()
+    }
+
+    /// Returns the trials of a cell whose recovery times count.
+    ///
+    /// A checkpoint may empty the log just before a crash. If at least half of the crashes had a full log, such a restart says
+    /// nothing, unless it was slower than all of theirs.
+    pub(crate) fn timed_trials(&self, cell: &Cell) -> Vec<&Trial> {
+        let mut trials = Vec::from_iter(self.trials_of(cell.number));
+        let is_short = |trial: &Trial| {
+            let fill = trial.value(Metric::LogFill);
+            fill.is_some_and(|fill| fill < MIN_FILL)
+        };
+        let full = trials.iter().filter(|trial| !is_short(trial));
+        let full_s = Vec::from_iter(full.filter_map(|trial| trial.value(Metric::Rto)));
+        if 2 * full_s.len() < trials.len() {
+            return trials;
+        }
+        let slowest_s = full_s.into_iter().fold(0.0, f64::max);
+        let is_quicker = |trial: &Trial| {
+            let mut times = trial.readings(Metric::Rto);
+            times.all(|time| time.is_measured() && time.value() <= Some(slowest_s))
+        };
+        trials.retain(|trial| !(is_short(trial) && is_quicker(trial)));
+        trials
     }
 
     /// Returns the number of samples to take. Once a variant that was kept in reserve is measured, so is each of its other faults.

@@ -73,6 +73,14 @@ fn runs_repeat_their_cells_together_after_the_crashes() {
 }
 
 #[test]
+fn required_runs_repeat_their_cells_before_the_second_round_of_crashes() {
+    let mut experiment = tuning(Method::Crash, 5.0);
+    experiment.cells[0].method = Method::Run;
+    let cells = run(&mut experiment, 600.0, 10.0);
+    assert_eq!(&cells[..5], [2, 3, 1, 1, 1]);
+}
+
+#[test]
 fn if_time_is_short_the_important_cells_get_all_their_samples() {
     assert_eq!(
         counts(&run(&mut tuning(Method::Crash, 5.0), 65.0, 10.0)),

@@ -107,6 +107,12 @@ impl Recent {
         Some((node.clone(), *done))
     }
 
+    /// Returns whether any node has acknowledged a write that was sent after `since`.
+    pub(crate) fn has_written(&self, since: u64) -> bool {
+        let observations = self.0.lock();
+        observations.writes.values().any(|(sent, _)| *sent >= since)
+    }
+
     /// Returns whether a node other than `removed` has acknowledged a write that was sent after `since`.
     pub(crate) fn has_failed_over(&self, removed: &str, since: u64) -> bool {
         let observations = self.0.lock();

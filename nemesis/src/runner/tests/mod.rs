@@ -28,6 +28,8 @@ struct Script {
     waits: usize,
     /// Countdown of calls until `is_steady` returns true.
     unsteady: usize,
+    /// Countdown of calls until `has_written` returns true.
+    read_only: usize,
     /// When another server takes over from a leader that was removed.
     failover_at: Option<Instant>,
 }
@@ -63,6 +65,11 @@ impl Observer for Script {
 
     fn has_failed_over(&mut self, _removed: &NodeId, _since: u64) -> bool {
         self.failover_at.is_some_and(|at| Instant::now() >= at)
+    }
+
+    fn has_written(&mut self, _since: u64) -> bool {
+        self.read_only = self.read_only.saturating_sub(1);
+        self.read_only == 0
     }
 
     fn is_steady(&mut self) -> bool {

@@ -290,10 +290,14 @@ async fn a_pause_that_begins_when_the_store_is_steady_has_its_limit() {
         fault(number, FaultKind::Pause, Target::One)
             .with(|fault| fault.steady_within_ms = Some(3_000))
     };
-    let faults = plan(vec![paced(1), paced(2)]);
+    let faults = FaultPlan {
+        duration_ms: 60_000,
+        ..plan(vec![paced(1), paced(2)])
+    };
     // Measures the time from one healing to the next fault, in milliseconds.
-    let waited = async |unsteady: usize| {
+    let waited = async |read_only: usize, unsteady: usize| {
         let script = Script {
+            read_only,
             unsteady,
             ..Script::default()
         };
@@ -306,8 +310,18 @@ async fn a_pause_that_begins_when_the_store_is_steady_has_its_limit() {
         };
         time(2, Step::Intend) - time(1, Step::Healed)
     };
-    let (steady, soon, never) = (waited(0).await, waited(11).await, waited(usize::MAX).await);
-    assert!((500..600).contains(&steady), "{steady}");
-    assert!((1_000..1_100).contains(&soon), "{soon}");
-    assert!((3_500..3_600).contains(&never), "{never}");
+    for (read_only, unsteady, expected_ms) in [
+        (0, 0, 500),
+        (0, 11, 1_000),
+        (0, usize::MAX, 3_500),
+        // The limit counts from the first write, and the wait for that has its own.
+        (101, 11, 6_000),
+        (usize::MAX, usize::MAX, 33_500),
+    ] {
+        let waited_ms = waited(read_only, unsteady).await;
+        assert!(
+            (expected_ms..expected_ms + 100).contains(&waited_ms),
+            "{waited_ms} instead of {expected_ms}"
+        );
+    }
 }

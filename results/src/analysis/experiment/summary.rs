@@ -10,7 +10,7 @@ use super::targets::TargetResult;
 use crate::analysis::statistics::median;
 use crate::records::conclusion::Conclusion;
 use crate::records::experiment::{
-    Cell, Check, Durability, Experiment, Fault, Method, Metric, Sample, Trial,
+    Cell, Check, Durability, Experiment, Fault, MIN_FILL, Method, Metric, Sample, Trial,
 };
 use crate::records::measurement::{Measurement, TargetStatus};
 use checker::Validity;
@@ -27,8 +27,6 @@ pub const COSTS: [Metric; 6] = [
     Metric::Disk,
     Metric::Throughput,
 ];
-/// A log counts as full at this share of its interval.
-const MIN_FILL: f64 = 0.75;
 /// A log is predicted up to this multiple of the longest that was measured.
 const MAX_LOG_GROWTH: f64 = 30.0;
 /// A line that passes its test can still hide a quadratic term. Beyond this multiple, it only makes a target likely.
@@ -233,7 +231,12 @@ impl Experiment {
         metric: Metric,
     ) -> Vec<Measurement> {
         let samples = cells.flat_map(|cell| {
-            self.trials_of(cell.number)
+            let trials = match metric {
+                Metric::Rto => self.timed_trials(cell),
+                _ => self.trials_of(cell.number).collect(),
+            };
+            trials
+                .into_iter()
                 .flat_map(move |trial| self.samples(cell, trial))
         });
         samples
@@ -345,17 +348,15 @@ impl Experiment {
         let cell = self
             .cells_of(variant)
             .find(|cell| cell.fault == fault && cell.method == Method::Crash)?;
-        let times = self
-            .trials_of(cell.number)
-            .flat_map(|trial| trial.readings(Metric::Rto));
+        let trials = self.timed_trials(cell).into_iter();
+        let times = trials.flat_map(|trial| trial.readings(Metric::Rto));
         Some((cell, Estimate::recovery(times.collect())))
     }
 
     fn median_of(&self, cell: &Cell, metric: Metric) -> Option<f64> {
-        median(&Vec::from_iter(
-            self.trials_of(cell.number)
-                .filter_map(|trial| trial.value(metric)),
-        ))
+        let trials = self.timed_trials(cell).into_iter();
+        let values = trials.filter_map(|trial| trial.value(metric));
+        median(&Vec::from_iter(values))
     }
 
     /// Extends the times of a variant to a full log and to the user's state, and notes the fits in `result`.

@@ -306,6 +306,36 @@ fn an_advice_that_rests_on_a_distant_prediction_is_not_judged() {
 }
 
 #[test]
+fn a_crash_that_missed_the_full_log_is_no_sample_unless_it_was_the_slowest() {
+    let no_checkpoint = Measurement::Missing(MissingReason::NoCheckpoint);
+    // The number of further crashes, their logs and their restarts; and the samples and the status that result.
+    for (crashes, fill, restart, samples, status) in [
+        (1, Measured(0.0), Measured(0.1), 3, Met),
+        (1, Measured(0.0), Measured(4.0), 4, Undecided),
+        (1, Measured(0.0), AtLeast(0.1), 4, Undecided),
+        (1, Measured(0.0), Measurement::default(), 4, Undecided),
+        (1, no_checkpoint, Measured(0.1), 4, Undecided),
+        (4, Measured(0.0), Measured(0.1), 7, Undecided),
+    ] {
+        let mut experiment = tuning(Some(5.0));
+        let is_crash = |cell: &&Cell| (cell.variant, cell.fault) == (2, Fault::KillAll);
+        let cell = experiment.cells.iter().find(is_crash).unwrap().clone();
+        for round in 4..4 + crashes {
+            let mut trial = Trial::new(cell.number, round);
+            trial.add(Metric::LogFill, fill);
+            trial.add(Metric::Rto, restart);
+            experiment.trials.push(trial);
+        }
+        let row = &Summary::new(&experiment).rows[2];
+        assert_eq!(
+            (experiment.sample_count(&cell), row.status),
+            (samples, status),
+            "{crashes} with {fill:?} and {restart:?}"
+        );
+    }
+}
+
+#[test]
 fn a_log_that_no_checkpoint_has_ended_meets_no_target() {
     let mut experiment = tuning(Some(5.0));
     experiment.change(2, Metric::LogFill, |_| {
