@@ -20,7 +20,7 @@ MIN_INTERVAL = 100
 SHARE = 0.95
 # The share of the draws that have each of the behaviours which a simple model of a store lacks.
 UNUSUAL_SHARE = 0.3
-# Every so many draws are of a cluster, whose tuning also has failovers and catch-ups, and so more time.
+# Every so many draws are of a cluster, whose tuning also has failovers and catch-ups.
 CLUSTER_EVERY = 4
 # The range of a target, as multiples of the best value that any setting achieves.
 TARGET_FACTORS = (0.6, 8.0)
@@ -69,7 +69,7 @@ def advice(seed: int, program: Path, directory: Path) -> list[Row]:
     rto_ms = between(*(factor * best_rto_ms for factor in TARGET_FACTORS))
     rpo_ms = between(*(factor * best_cycle_ms for factor in TARGET_FACTORS)) if dials["keeps"] == "checkpoint" else 0
     spec = setup.spec(dials, nodes=nodes, clients=3, rate=50, background={"rate": WRITE_RATE, "clients": 8})
-    flags = ["--rto", f"{rto_ms}ms", "--rpo", f"{rpo_ms}ms", "--state", "1MiB", "--for", "3m" if nodes == 1 else "10m"]
+    flags = ["--rto", f"{rto_ms}ms", "--rpo", f"{rpo_ms}ms", "--state", "1MiB"]
     report = setup.run(["tune", "spec.yaml", *flags], spec, nodes=nodes)
     restarts = [line for line in setup.truth("ready") if line["replayed"] > 0]
     # The start of a process takes longer on a busy machine, and its spread counts towards the RTO.

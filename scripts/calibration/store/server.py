@@ -289,12 +289,11 @@ class Server:
                 (DATA / "applied").write_text(str(self.index))
                 noted_at = now
             last = self.shared(HEARTBEAT) or start
-            is_isolated = OPTIONS["reachable"] == "network" and now - self.reached_peer_at > 10 * TICK_S
-            if is_isolated:
-                start = now
-            elif self.leader == ADDRESS:
+            # On a busy machine, any server seems isolated for a moment, so that must not restart its election timer.
+            is_connected = OPTIONS["reachable"] != "network" or now - self.reached_peer_at <= 10 * TICK_S
+            if is_connected and self.leader == ADDRESS:
                 self.share(HEARTBEAT, now)
-            elif now - max(last, start) >= failover_s(self.term) and not self.behind:
+            elif is_connected and now - max(last, start) >= failover_s(self.term) and not self.behind:
                 os.write(self.log, f"{self.term + 1} LEAD {ADDRESS}\n".encode())
                 self.share(HEARTBEAT, now)
                 self.follow_log()
