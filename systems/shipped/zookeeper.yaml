@@ -164,8 +164,9 @@ server:
     - -Dorg.slf4j.simpleLogger.defaultLogLevel=warn
     # Otherwise a starting server spends its time on a stack trace for each client that it turns away.
     - -Dorg.slf4j.simpleLogger.log.org.apache.zookeeper.server.NIOServerCnxn=error
-    # For `snapshots.installed`.
+    # For `snapshots.installed` and `logs.transient`.
     - -Dorg.slf4j.simpleLogger.log.org.apache.zookeeper.server.quorum.Learner=info
+    - -Dorg.slf4j.simpleLogger.log.org.apache.zookeeper.server.quorum.QuorumPeerMain=info
     - -Dorg.slf4j.simpleLogger.showDateTime=true
     - -Dorg.slf4j.simpleLogger.dateTimeFormat=HH:mm:ss.SSS
     - -cp
@@ -182,6 +183,10 @@ server:
 
 logs:
   alarms: [First digest mismatch on txn]
+  # A snapshot from the leader already holds some of the transactions that follow it, so the digests differ until those are applied.
+  transient:
+    from: Getting a snapshot from leader
+    until: [Learner received NEWLEADER, PeerState set to LOOKING, Starting quorum peer]
   forbid: [java.lang.NullPointerException]
   when: {null-pointers: forbidden}
 

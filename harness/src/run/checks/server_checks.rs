@@ -425,7 +425,7 @@ fn search_logs(
             files.iter().filter(is_checked).try_for_each(|path| {
                 let shutdown_lines = stops[node.as_str()].lines(node, path, logs);
                 let context = LazyCell::new(|| {
-                    let mut context = complaints::Context::new(&rules.background, faults);
+                    let mut context = complaints::Context::new(&rules, faults);
                     // The search itself reports a log that cannot be read.
                     let _ = logs.read(node, path, |line| context.add(line));
                     context

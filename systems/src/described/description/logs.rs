@@ -21,8 +21,20 @@ pub struct LogRules {
     /// The store's own alarms, such as a digest mismatch. A line that contains one is a finding of an exploration.
     #[schemars(inner(length(min = 1)))]
     pub alarms: Vec<String>,
+    /// The part of a log in which the store's self-checks fail although nothing is wrong.
+    pub transient: Option<TransientAlarms>,
     /// Background work that must succeed again after the faults of an exploration.
     pub background: Vec<BackgroundWork>,
+}
+
+/// The lines between which an alarm is harmless.
+#[derive(Clone, Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct TransientAlarms {
+    /// A part of the line after which alarms are harmless.
+    pub from: String,
+    /// Alarms count again from a line that contains one of these. Include a line that the server logs when it starts.
+    pub until: Vec<String>,
 }
 
 /// How a server logs the result of one kind of background work.
@@ -48,7 +60,11 @@ impl LogRules {
             .flat_map(|(path, patterns)| patterns.iter().map(move |pattern| (path, pattern)));
         let background = self.background.iter();
         let background = background.flat_map(|work| [&work.failed, &work.succeeded]);
-        listed.chain(background.map(|pattern| ("logs.background", pattern)))
+        let transient = self.transient.iter();
+        let transient = transient.flat_map(|lines| lines.until.iter().chain([&lines.from]));
+        listed
+            .chain(background.map(|pattern| ("logs.background", pattern)))
+            .chain(transient.map(|pattern| ("logs.transient", pattern)))
     }
 }
 

@@ -95,6 +95,7 @@ impl<'a> IgnoredErrors<'a> {
 
 /// What the other lines of one log say about those that match a pattern. Lines are identified by their numbers.
 pub struct Context<'a> {
+    rules: &'a LogRules,
     faults: &'a [FaultWindow],
     /// For each kind of work, its failures without a fault since its last success.
     failures: Vec<(&'a BackgroundWork, Vec<u64>)>,
@@ -103,16 +104,23 @@ pub struct Context<'a> {
     of_libraries: BTreeSet<u64>,
     /// The first line that may have been written after we corrupted a server's data. Any server may notice that.
     first_after_corruption: Option<u64>,
+    /// Whether the last line was in a part of the log whose alarms the description declares transient.
+    is_transient: bool,
+    transient_lines: BTreeSet<u64>,
 }
 
 impl<'a> Context<'a> {
-    pub fn new(background: &'a [BackgroundWork], faults: &'a [FaultWindow]) -> Self {
+    pub fn new(rules: &'a LogRules, faults: &'a [FaultWindow]) -> Self {
+        let background = rules.background.iter();
         Self {
+            rules,
             faults,
-            failures: background.iter().map(|work| (work, Vec::new())).collect(),
+            failures: background.map(|work| (work, Vec::new())).collect(),
             exception: Vec::new(),
             of_libraries: BTreeSet::new(),
             first_after_corruption: None,
+            is_transient: false,
+            transient_lines: BTreeSet::new(),
         }
     }
 
@@ -133,6 +141,15 @@ impl<'a> Context<'a> {
         if may_follow_corruption {
             self.first_after_corruption.get_or_insert(line.number);
         }
+        if let Some(transient) = &self.rules.transient {
+            if text.contains(&transient.from) {
+                self.is_transient = true;
+            } else if transient.until.iter().any(|end| text.contains(end)) {
+                self.is_transient = false;
+            } else if self.is_transient {
+                self.transient_lines.insert(line.number);
+            }
+        }
         let is_in_fault = |time| {
             self.faults.iter().any(|fault| {
                 fault.from <= time && fault.to.is_none_or(|end| time <= end + AFTERMATH)
@@ -152,9 +169,10 @@ impl<'a> Context<'a> {
     pub fn excuses(&self, number: u64, category: &str) -> bool {
         match category {
             CAUGHT => self.of_libraries.contains(&number),
-            ALARM => self
-                .first_after_corruption
-                .is_some_and(|first| number >= first),
+            ALARM => {
+                let first = self.first_after_corruption;
+                first.is_some_and(|first| number >= first) || self.transient_lines.contains(&number)
+            }
             PERSISTENT => !self
                 .failures
                 .iter()
@@ -185,10 +203,8 @@ mod tests {
 
     /// Returns whether the first line is excused, in a log with a line every ten seconds and a fault that ends at this time.
     fn excuses_first(lines: &[&str], category: &str, healed_s: u64) -> bool {
-        let background = [BackgroundWork {
-            failed: "failed".into(),
-            succeeded: "done".into(),
-        }];
+        let rules = "background: [{failed: failed, succeeded: done}]";
+        let rules: LogRules = serde_yaml::from_str(rules).unwrap();
         let faults = [FaultWindow {
             kind: nemesis::FaultKind::Kill,
             targets: Vec::new(),
@@ -196,7 +212,7 @@ mod tests {
             to: Some(healed_s * SECOND),
             ends_servers: true,
         }];
-        let mut context = Context::new(&background, &faults);
+        let mut context = Context::new(&rules, &faults);
         for (number, text) in (1..).zip(lines) {
             context.add(&LogLine {
                 file: String::new(),
@@ -241,7 +257,8 @@ mod tests {
                 to: Some(12 * SECOND),
                 ends_servers: true,
             }];
-            let mut context = Context::new(&[], &faults);
+            let rules = LogRules::default();
+            let mut context = Context::new(&rules, &faults);
             context.add(&LogLine {
                 file: String::new(),
                 number: 1,
@@ -249,6 +266,36 @@ mod tests {
                 text: "digest mismatch".into(),
             });
             assert_eq!(context.excuses(1, ALARM), is_excused, "{kind}");
+        }
+    }
+
+    #[test]
+    fn a_digest_mismatch_of_zookeeper_is_excused_only_while_it_installs_a_snapshot() {
+        let mut all = systems::described::shipped::all().iter();
+        let zookeeper = all.find(|description| description.system == "zookeeper");
+        let rules = zookeeper.unwrap().log_rules(Default::default());
+        let snapshot = "Getting a snapshot from leader 0x3000000c1";
+        for (before, is_excused) in [
+            (vec![snapshot], true),
+            (vec![snapshot, "DIFF sync got first proposal"], true),
+            (vec!["Getting a diff from the leader 0x10000000b"], false),
+            (vec![snapshot, "Learner received NEWLEADER message"], false),
+            (vec![snapshot, "PeerState set to LOOKING"], false),
+            (vec![snapshot, "Starting quorum peer, myid=1"], false),
+        ] {
+            let mut context = Context::new(&rules, &[]);
+            let lines = before.iter().chain(&["First digest mismatch on txn: 1"]);
+            for (number, text) in (1..).zip(lines) {
+                context.add(&LogLine {
+                    file: String::new(),
+                    number,
+                    time: None,
+                    text: text.to_string(),
+                });
+            }
+            let last = before.len() as u64 + 1;
+            assert_eq!(context.excuses(last, ALARM), is_excused, "{before:?}");
+            assert!(!context.excuses(last, "panic"), "{before:?}");
         }
     }
 
