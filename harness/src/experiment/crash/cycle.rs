@@ -29,6 +29,15 @@ pub(super) struct EndOfCycle {
     pub age: Duration,
     /// The longest time that was seen between two events.
     pub length: Duration,
+    /// How much late polls may have added to the time that seems to be left, as they do on a busy machine.
+    pub poll_delay: Duration,
+}
+
+impl EndOfCycle {
+    /// Returns the time until the event.
+    pub fn time_left(self) -> Duration {
+        self.length.saturating_sub(self.age + self.poll_delay)
+    }
 }
 
 /// What changes when a checkpoint completes: its index, the number of checkpoints, or the time of its file.
@@ -52,23 +61,29 @@ pub(super) fn just_before(time: Duration) -> Duration {
         .max(time / 2)
 }
 
-/// Waits until an event is almost due. `next` waits for the next one. Returns `None` if one takes longer than `limit`, or they
-/// are too irregular.
-pub(super) async fn await_end<F: Future<Output = ()>>(
+/// Waits until an event is almost due. `next` waits for the next one, and returns how long ago it may have happened. Returns
+/// `None` if an event takes longer than `limit`, or they are too irregular.
+async fn await_end<F: Future<Output = Duration>>(
     next: impl Fn() -> F,
     limit: Duration,
 ) -> Option<EndOfCycle> {
-    timeout(limit, next()).await.ok()?;
+    // A delay that all polls have, such as the stall of a checkpoint, does not change the time between two of them.
+    let usual_delay = timeout(limit, next()).await.ok()?;
+    let next = async || next().await.saturating_sub(usual_delay);
     let start = Instant::now();
-    timeout(limit, next()).await.ok()?;
-    let (mut last, mut length) = (start.elapsed(), start.elapsed());
+    let length_delay = timeout(limit, next()).await.ok()?;
+    let length = start.elapsed();
+    let (mut last, mut last_delay) = (length, length_delay);
     for _ in 0..MAX_CYCLES {
-        let (start, age) = (Instant::now(), just_before(last));
-        if timeout(age, next()).await.is_err() {
-            return Some(EndOfCycle { age, length });
-        }
-        last = start.elapsed();
-        length = length.max(last);
+        let start = Instant::now();
+        let Ok(delay) = timeout(just_before(last), next()).await else {
+            return Some(EndOfCycle {
+                age: start.elapsed(),
+                length,
+                poll_delay: length_delay + last_delay,
+            });
+        };
+        (last, last_delay) = (start.elapsed(), delay);
     }
     None
 }
@@ -89,7 +104,11 @@ pub(super) async fn await_longest_gap<F: Future<Output = ()>>(
     let age = length.mul_f64(GAP_SHARE);
     let gap = async { while timeout(age, next()).await.is_ok() {} };
     timeout(2 * limit, gap).await.ok()?;
-    Some(EndOfCycle { age, length })
+    Some(EndOfCycle {
+        age,
+        length,
+        poll_delay: Duration::ZERO,
+    })
 }
 
 /// Returns the longest time that may pass between two checkpoints which are set to be `interval` apart.
@@ -113,7 +132,7 @@ impl Restarts {
         interval: Duration,
     ) -> Option<EndOfCycle> {
         await_end(
-            || self.next_checkpoint(checked.system.as_ref()),
+            || self.checkpoint_after(checked.system.as_ref(), None),
             cycle_timeout(checked, interval),
         )
         .await
@@ -184,23 +203,26 @@ impl Restarts {
         self.checkpoint_after(system, None).await;
     }
 
-    /// Like [`Self::next_checkpoint`], but returns at once if the leader's checkpoint is no longer `first`.
+    /// Like [`Self::next_checkpoint`], but returns at once if the leader's checkpoint is no longer `first`. Returns the time
+    /// since the last inspection that did not show the change.
     pub(super) async fn checkpoint_after(
         &self,
         system: &dyn System,
         mut first: Option<CheckpointId>,
-    ) {
+    ) -> Duration {
         let mut longest = None;
         let mut previous = Duration::ZERO;
+        let mut unchanged_at = Instant::now();
         loop {
             let start = Instant::now();
             if let Some((status, files)) = self.inspect_leader(system).await {
                 let checkpoint = CheckpointId::new(&status, &files);
                 let length = files.log_entries.or(files.log_bytes);
                 if *first.get_or_insert(checkpoint) != checkpoint || length < longest {
-                    return;
+                    return unchanged_at.elapsed();
                 }
                 longest = length;
+                unchanged_at = Instant::now();
             }
             let latest = start.elapsed();
             sleep(pause_after(previous, latest)).await;
@@ -215,15 +237,27 @@ mod tests {
 
     /// Returns the end of a cycle of events at these times, and the time at which it was reached.
     async fn end_with(seconds: &[f64], limit_s: u64) -> Option<(EndOfCycle, f64)> {
+        end_with_delays(seconds, |_| 0, limit_s).await
+    }
+
+    /// Like [`end_with`], where `delay_ms` tells how late the event with a given index is noticed.
+    async fn end_with_delays(
+        seconds: &[f64],
+        delay_ms: fn(usize) -> u64,
+        limit_s: u64,
+    ) -> Option<(EndOfCycle, f64)> {
         let start = Instant::now();
         let next = || async {
             let mut times = seconds
                 .iter()
-                .map(|at| start + Duration::from_secs_f64(*at));
-            match times.find(|at| *at > Instant::now()) {
-                Some(at) => tokio::time::sleep_until(at).await,
-                None => std::future::pending().await,
-            }
+                .map(|at| start + Duration::from_secs_f64(*at))
+                .enumerate();
+            let Some((index, at)) = times.find(|(_, at)| *at > Instant::now()) else {
+                return std::future::pending().await;
+            };
+            let delay = Duration::from_millis(delay_ms(index));
+            tokio::time::sleep_until(at + delay).await;
+            delay
         };
         let end = await_end(next, Duration::from_secs(limit_s)).await?;
         Some((end, start.elapsed().as_secs_f64()))
@@ -242,6 +276,22 @@ mod tests {
         let (end, at) = end_with(&[1.0, 11.0, 19.0, 27.0], 40).await.unwrap();
         assert!((26.4..27.0).contains(&at), "{at}");
         assert_eq!(end.length.as_secs(), 10);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_late_poll_does_not_postpone_the_expected_checkpoint() {
+        let second_is_late = |index| if index == 1 { 30 } else { 0 };
+        let (end, at) = end_with_delays(&[0.25, 0.5, 0.75], second_is_late, 3)
+            .await
+            .unwrap();
+        let expected_at = at + end.time_left().as_secs_f64();
+        assert!((expected_at - 0.75).abs() < 0.005, "{expected_at}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_delay_of_all_polls_does_not_shorten_the_cycle() {
+        let (end, _) = end_with_delays(&[1.0, 2.0, 3.0], |_| 500, 3).await.unwrap();
+        assert_eq!((end.age + end.time_left()).as_millis(), 1_000);
     }
 
     #[tokio::test(start_paused = true)]

@@ -412,7 +412,7 @@ impl Loss {
                 && lost > MAX_LOST_SYNC_INTERVALS * end.length.max(end.age);
             loss.is_worst = lost > end.age.mul_f64(MIN_SHARE_OF_CYCLE) && !is_other_file_synced;
             if loss.is_worst {
-                period = crashed.at + end.length.saturating_sub(end.age) - since;
+                period = crashed.at + end.time_left() - since;
             }
         }
         // A single lost write is a loss too.
@@ -450,6 +450,7 @@ mod tests {
             end: cycle_ms.map(|(age, length)| EndOfCycle {
                 age: Duration::from_millis(age),
                 length: Duration::from_millis(length),
+                poll_delay: Duration::ZERO,
             }),
             is_bypassed: false,
             log: None,

@@ -99,7 +99,8 @@ impl Writer<'_> {
                 fill = Some(Fill::EndOfCycle);
                 break;
             }
-            fill = Some(Fill::Unknown);
+            // A crash now would come just after the checkpoint, and would have to be repeated.
+            fill = Some(Fill::Share(0.0));
             expected = start.elapsed();
         }
         Ok(match fill {
@@ -159,7 +160,7 @@ impl Writer<'_> {
             }
             let end = async {
                 tokio::select! {
-                    () = restarts.checkpoint_after(system, before) => has_ended.set(true),
+                    _ = restarts.checkpoint_after(system, before) => has_ended.set(true),
                     () = self.await_log_bytes(interval) => {}
                 }
             };

@@ -87,7 +87,7 @@ pub enum Fill {
     /// The crash was seen to come at the end of a cycle.
     EndOfCycle,
     Share(f64),
-    /// No checkpoint came when it was due, or the checkpoints were too irregular to crash at the end of one.
+    /// No checkpoint came when it was due.
     Unknown,
 }
 
