@@ -148,6 +148,9 @@ pub(crate) struct TestSpec {
     pub load: Vec<load::LoadRule>,
     /// Timeout of each operation.
     pub deadline: Span,
+    /// Maximum time from a server's start to its first response. It replaces the system's own.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub startup_timeout: Option<Span>,
     /// Interval between two probes on the same kind of connection.
     pub probe_every: Span,
     /// Interval between status requests to each server.
@@ -254,6 +257,7 @@ impl Default for TestSpec {
             clients: 20,
             load: Vec::new(),
             deadline: Span(Duration::from_secs(2)),
+            startup_timeout: None,
             probe_every: Span(Duration::from_millis(20)),
             status_every: Span(Duration::from_millis(50)),
             quiet_period: Span(Duration::from_secs(3)),
@@ -335,6 +339,13 @@ impl TestSpec {
             ("rate", self.rate, 1, 10_000_000),
             ("time", self.time.0.as_secs(), 1, 86_400),
             ("deadline", self.deadline.millis(), 10, 60_000),
+            (
+                "startup_timeout",
+                self.startup_timeout
+                    .map_or(1, |timeout| timeout.0.as_secs()),
+                1,
+                86_400,
+            ),
             ("probe_every", self.probe_every.millis(), 2, 10_000),
             ("status_every", self.status_every.millis(), 10, 10_000),
             (

@@ -7,6 +7,7 @@ use serde::Serialize;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 use text::similar;
 
 /// A system's entry in `shakedown list`.
@@ -25,6 +26,8 @@ pub struct Options {
     /// `shakedown`.
     pub binary: Option<PathBuf>,
     pub settings: BTreeMap<String, String>,
+    /// Replaces the system's own [`crate::Servers::startup_timeout`].
+    pub startup_timeout: Option<Duration>,
 }
 
 /// A system with an adapter written in Rust. The others are defined by description files: see [`shipped`].
@@ -41,7 +44,7 @@ const SYSTEMS: [Entry; 2] = [
         name: strata::NAME,
         description: "the reference system: a replicated key-value store built on checkpoints, a delta log and Raft",
         settings: strata::settings::docs,
-        build: |options| Ok(Arc::new(Strata::new(options.binary, options.settings)?)),
+        build: |options| Ok(Arc::new(Strata::new(options)?)),
     },
     Entry {
         name: null::NAME,

@@ -20,9 +20,7 @@ pub trait Servers: Send + Sync {
     /// Returns which of the server's functions an exploration traces.
     fn traced_functions(&self) -> Patterns;
     /// Returns the maximum time from a server's start to its first response.
-    fn startup_timeout(&self) -> Duration {
-        DEFAULT_STARTUP_TIMEOUT
-    }
+    fn startup_timeout(&self) -> Duration;
     /// Kills or pauses a helper program until it is sent `Continue`. Returns its process id once the effect is
     /// confirmed.
     async fn signal_helper(

@@ -170,6 +170,7 @@ pub(crate) fn validate(mut spec: TestSpec, binary: Option<PathBuf>) -> Result<Va
         let options = systems::registry::Options {
             binary: binary.path().map(Path::to_owned),
             settings: spec.system_settings(),
+            startup_timeout: spec.startup_timeout.map(|timeout| timeout.0),
         };
         let is_in_registry = |description: &Description| {
             description

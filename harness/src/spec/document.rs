@@ -75,6 +75,7 @@ fn the_documented_bounds_are_those_that_are_enforced() {
         ("rate", "100000000000"),
         ("time", "9000h"),
         ("deadline", "9000h"),
+        ("startup_timeout", "9000h"),
         ("probe_every", "9000h"),
         ("status_every", "9000h"),
         ("quiet_period", "9000h"),

@@ -88,8 +88,7 @@ impl Described {
     /// Performs the steps of `server.bootstrap`, each until it succeeds, and then waits until every server is ready.
     pub(super) async fn form(&self, limit: Duration) -> Result<()> {
         let env = self.deployment.env()?;
-        let configured = self.description.server.startup_timeout;
-        let limit = configured.map_or(limit, |within| limit.max(within.0));
+        let limit = limit.max(self.startup_timeout.unwrap_or_default());
         let end = Instant::now() + limit;
         let was_formed = self.formed.load(Ordering::Relaxed);
         let mut first = self.deployment.on(env.nodes()[0].id())?;

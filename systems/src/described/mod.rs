@@ -117,6 +117,8 @@ const MAX_IDLE_CONTROL_CONNECTIONS: usize = 4;
 pub struct Described {
     description: &'static Description,
     properties: Properties,
+    /// The spec's startup timeout, or else the description's.
+    startup_timeout: Option<Duration>,
     /// Whether a task with `rescales` has been requested.
     is_rescaled: AtomicBool,
     catalog: backups::Catalog,
@@ -195,10 +197,13 @@ impl Described {
             None
         };
         let clients = lines::ClientPool::new(description, &settings, &installation)?;
+        let tested = jar.or_else(|| installation.tested(description, &program));
+        let assembled = Self::assemble(description, settings, installation, clients)?;
         Ok(Self {
-            tested: jar.or_else(|| installation.tested(description, &program)),
+            tested,
             program,
-            ..Self::assemble(description, settings, installation, clients)?
+            startup_timeout: options.startup_timeout.or(assembled.startup_timeout),
+            ..assembled
         })
     }
 
@@ -236,6 +241,7 @@ impl Described {
         Ok(Self {
             description,
             properties: properties(description),
+            startup_timeout: description.server.startup_timeout.map(|timeout| timeout.0),
             is_rescaled: AtomicBool::new(false),
             catalog: backups::Catalog::default(),
             releases: Releases::new(&named.unwrap_or_default()),
@@ -502,8 +508,7 @@ impl Servers for Described {
     }
 
     fn startup_timeout(&self) -> Duration {
-        let configured = self.description.server.startup_timeout;
-        configured.map_or(DEFAULT_STARTUP_TIMEOUT, |within| within.0)
+        self.startup_timeout.unwrap_or(DEFAULT_STARTUP_TIMEOUT)
     }
 
     async fn signal_helper(&self, id: &NodeId, name: &str, signal: testbed::Signal) -> Result<i32> {

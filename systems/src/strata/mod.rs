@@ -15,9 +15,11 @@ pub(crate) mod settings;
 mod shards;
 mod status;
 
+use crate::registry::Options;
 use crate::{
-    Admin, Archive, BucketUse, Client, Configuration, Contract, Digests, Error, Maintenance,
-    Monitor, ObjectStorage, Processes, Properties, Releases, Result, Servers, System, data_dir,
+    Admin, Archive, BucketUse, Client, Configuration, Contract, DEFAULT_STARTUP_TIMEOUT, Digests,
+    Error, Maintenance, Monitor, ObjectStorage, Processes, Properties, Releases, Result, Servers,
+    System, data_dir,
 };
 use async_trait::async_trait;
 use checker::Op;
@@ -53,6 +55,7 @@ pub const BUILT_IN: (&str, &str) = ("strata", "/proc/self/exe");
 pub struct Strata {
     /// The server program, or `None` to use the strata built into this executable.
     binary: Option<PathBuf>,
+    startup_timeout: Duration,
     shards: Arc<Shards>,
     /// The settings for servers that are started from now on.
     settings: Mutex<Settings>,
@@ -86,11 +89,12 @@ struct Member {
 impl Strata {
     /// Creates an adapter whose servers run `binary`, or else the current executable, which must support `strata serve` as
     /// `shakedown` does. Validates the program and the settings, without modifying anything.
-    pub fn new(binary: Option<PathBuf>, settings: BTreeMap<String, String>) -> Result<Self> {
-        let settings = Settings::parse(&settings)?;
-        let binary = binary.as_deref().map(executable).transpose()?;
+    pub fn new(options: Options) -> Result<Self> {
+        let settings = Settings::parse(&options.settings)?;
+        let binary = options.binary.as_deref().map(executable).transpose()?;
         Ok(Self {
             binary,
+            startup_timeout: options.startup_timeout.unwrap_or(DEFAULT_STARTUP_TIMEOUT),
             shards: Arc::new(Shards::new(settings.shards())),
             settings: Mutex::new(settings),
             http: crate::request::http(0)?,
@@ -311,6 +315,10 @@ impl crate::Tunable for Strata {
 impl Servers for Strata {
     fn processes(&self) -> &Processes {
         &self.processes
+    }
+
+    fn startup_timeout(&self) -> Duration {
+        self.startup_timeout
     }
 
     async fn start(&self, id: &NodeId) -> Result<Process> {

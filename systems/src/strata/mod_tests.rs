@@ -65,7 +65,12 @@ impl FakeCluster {
         fs::write(&binary, "#!/bin/sh\n").unwrap();
         fs::set_permissions(&binary, fs::Permissions::from_mode(0o755)).unwrap();
         let settings = settings.iter().map(|(k, v)| (k.to_string(), v.to_string()));
-        let strata = Strata::new(Some(binary), settings.collect()).unwrap();
+        let strata = Strata::new(Options {
+            binary: Some(binary),
+            settings: settings.collect(),
+            ..Options::default()
+        })
+        .unwrap();
         strata.setup(self.clone()).await.unwrap();
         strata
     }
@@ -223,7 +228,12 @@ fn a_missing_or_non_executable_program_is_reported() {
     let root = tempfile::tempdir().unwrap();
     let missing = root.path().join("strata");
     let path = missing.display().to_string();
-    let new = |path: &Path| Strata::new(Some(path.to_owned()), BTreeMap::new());
+    let new = |path: &Path| {
+        Strata::new(Options {
+            binary: Some(path.to_owned()),
+            ..Options::default()
+        })
+    };
     assert_eq!(
         refusal(new(&missing)),
         format!("the strata server program {path} does not exist")

@@ -31,8 +31,8 @@ pub(super) fn by_system() -> Vec<(&'static str, Vec<FaultKind>)> {
     };
     // A run gives strata an archive if a fault needs one.
     let archiving = Options {
-        binary: None,
         settings: [("archive".into(), "folder".into())].into(),
+        ..Options::default()
     };
     let described = shipped::all().iter().map(|description| {
         Described::uninstalled(description, &Default::default())

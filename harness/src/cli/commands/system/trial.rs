@@ -56,6 +56,7 @@ pub fn run(args: &Try) -> Result<u8> {
     let options = Options {
         binary: args.binary.clone(),
         settings: spec.system_settings(),
+        startup_timeout: spec.startup_timeout.map(|timeout| timeout.0),
     };
     let system = systems::by_name(&args.system, options).map_err(Failure::usage)?;
     servers::require(system.as_ref())?;

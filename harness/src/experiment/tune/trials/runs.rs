@@ -5,7 +5,9 @@ use crate::exit::Result;
 use crate::experiment::checked_run::schedule::{DOWN, QUIET};
 use crate::experiment::checked_run::{CellPlan, CellPlanner, Pace, Runs, SharedSetup};
 use crate::experiment::queue::Task;
+use crate::run::servers;
 use crate::spec::{Size, Span, TestSpec};
+use results::Measurement;
 use results::experiment::{BASELINE, Cell, Check, Experiment, Fault, Method, Metric, Trial};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -24,6 +26,8 @@ const SPREADS: (Duration, Duration) = (Duration::from_millis(200), Duration::fro
 const MAX_OTHER_WRITES_SHARE: f64 = 0.25;
 const MIN_CHECKED_RATE: u64 = 20;
 const MAX_PROBE_INTERVAL: Duration = Duration::from_millis(250);
+/// A server in a checked run may take this multiple of the longest measured restart to start.
+const STARTUP_MARGIN: f64 = 2.0;
 const UNDECLARED_LOSS: &str = "the store loses acknowledged writes in such a crash, and its description does not say which it may lose";
 
 impl Trials<'_> {
@@ -135,6 +139,10 @@ impl Trials<'_> {
         let mut base = self.engine.base.clone();
         (base.prefill, base.bulk_writes) = (Size(cell.state_bytes), true);
         base.quiet_period.0 = base.quiet_period.0.min(QUIET);
+        let needed = startup_timeout_for(&experiment.cells, &experiment.trials);
+        if needed > servers::startup_timeout(current.system.as_ref()) {
+            base.startup_timeout = Some(Span(needed));
+        }
         if let Some(background) = &mut base.background {
             background.rate = (self.plan.design.run_writes_per_s as u64).max(1);
         }
@@ -186,6 +194,25 @@ impl Trials<'_> {
     }
 }
 
+/// Returns the startup timeout with which a checked run does not mistake a slow restart for a server that is stuck. Only restarts
+/// that have completed count, so a server that hangs cannot excuse itself.
+fn startup_timeout_for(cells: &[Cell], trials: &[Trial]) -> Duration {
+    let is_crash = |trial: &&Trial| {
+        let mut crashes = cells.iter().filter(|cell| cell.method == Method::Crash);
+        crashes.any(|cell| cell.number == trial.cell)
+    };
+    let longest_s = trials
+        .iter()
+        .filter(is_crash)
+        .flat_map(|trial| trial.readings(Metric::Rto))
+        .filter_map(|reading| match reading {
+            Measurement::Measured(seconds) => Some(seconds),
+            _ => None,
+        })
+        .fold(0.0, f64::max);
+    Duration::from_secs((STARTUP_MARGIN * longest_s).ceil() as u64)
+}
+
 /// Slows down the checked clients and the probes if they would add much to the user's write rate. A follower would otherwise lose a
 /// race that it wins in production.
 fn limit_other_writes(spec: &mut TestSpec) {
@@ -211,4 +238,25 @@ fn declares_losses(system: &dyn System) -> bool {
         .storage()
         .is_some_and(|storage| !storage.permitted_losses().is_empty());
     system.guarantees().durability.is_some() || has_permitted_losses
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_completed_restart_of_a_crash_trial_lengthens_the_startup_timeout() {
+        let cells = [
+            Cell::new(1, 0, Fault::KillAll, Method::Crash),
+            Cell::new(2, 0, Fault::KillLeader, Method::Run),
+        ];
+        let timeout_s = |cell, rto| {
+            let mut trial = Trial::new(cell, 1);
+            trial.add(Metric::Rto, rto);
+            startup_timeout_for(&cells, &[trial]).as_secs()
+        };
+        assert_eq!(timeout_s(1, Measurement::Measured(72.3)), 145);
+        assert_eq!(timeout_s(1, Measurement::AtLeast(226.0)), 0);
+        assert_eq!(timeout_s(2, Measurement::Measured(72.3)), 0);
+    }
 }
