@@ -6,6 +6,7 @@
 
 use checker::Validity;
 use itertools::Itertools;
+use results::TargetStatus;
 use results::experiment::{
     Cell, Doubt, Experiment, Fault, MIN_SAMPLES, Method, Outcome, Summary, Trial,
     relative_half_width,
@@ -197,10 +198,13 @@ fn remaining(experiment: &Experiment, cell: &Cell, wanted: u32) -> Vec<Task> {
         .collect()
 }
 
-/// Returns the tasks beyond the plan that could decide an open answer, once the required cells are complete.
+/// Returns the tasks beyond the plan that could decide an open answer. They wait until the required cells are complete, except for a
+/// reserve when every planned variant misses a target.
 fn deciding(experiment: &Experiment, planned: &[Task]) -> Vec<Task> {
     let planned = Vec::from_iter(planned.iter().filter_map(|task| experiment.cell(task.cell)));
-    if experiment.budget_s.is_none() || planned.iter().any(|cell| cell.priority == 0) {
+    let has_required = planned.iter().any(|cell| cell.priority == 0);
+    let has_reserve = experiment.cells.iter().any(|cell| cell.wanted == 0);
+    if experiment.budget_s.is_none() || has_required && !has_reserve {
         return Vec::new();
     }
     let is_timed =
@@ -212,6 +216,15 @@ fn deciding(experiment: &Experiment, planned: &[Task]) -> Vec<Task> {
             .row(cell.variant)
             .is_some_and(|row| row.meets_target_after(cell.fault))
     };
+    let is_candidate = |cell: &Cell| {
+        let is_missed = summary
+            .row(cell.variant)
+            .is_some_and(|row| row.status == TargetStatus::Missed);
+        open.contains(&cell.variant) || experiment.sample_count(cell) > 0 && !is_missed
+    };
+    let needs_reserve = !planned
+        .iter()
+        .any(|cell| is_timed(cell) && is_candidate(cell));
     // One slow recovery must not rule out the last candidate.
     let is_begun_reserve =
         |cell: &Cell| cell.wanted == 0 && (1..MIN_SAMPLES).contains(&experiment.sample_count(cell));
@@ -227,8 +240,8 @@ fn deciding(experiment: &Experiment, planned: &[Task]) -> Vec<Task> {
     let tasks = cells.flat_map(|cell| {
         let count = experiment.sample_count(cell);
         let wanted = match cell.wanted {
-            // A reserve is needed only if no planned variant can decide.
-            0 if count < MIN_SAMPLES && !planned.iter().any(|other| is_timed(other)) => MIN_SAMPLES,
+            0 if count < MIN_SAMPLES && needs_reserve => MIN_SAMPLES,
+            _ if has_required => 0,
             _ if is_timed(cell) && count > 0 && !is_met(cell) => {
                 MAX_SAMPLES.min(count + cell.per_trial)
             }
@@ -236,6 +249,9 @@ fn deciding(experiment: &Experiment, planned: &[Task]) -> Vec<Task> {
         };
         remaining(experiment, cell, wanted)
     });
+    if has_required {
+        return tasks.collect();
+    }
     let doubted = experiment
         .cells
         .iter()

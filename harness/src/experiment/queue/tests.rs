@@ -1,6 +1,5 @@
 use super::*;
 use results::Measurement::Measured;
-use results::TargetStatus;
 use results::experiment::{Check, Interval, Metric, Targets, Variant};
 
 /// Returns a tuning of three intervals, whose trials take 10 s each. The first is the current one, and only that is required.
@@ -143,6 +142,15 @@ fn a_check_with_one_slow_recovery_is_repeated_until_that_is_rare_or_has_recurred
         assert_eq!(experiment.trials_of(4).count(), checks);
         assert_eq!(Summary::new(&experiment).row(0).unwrap().status, status);
     }
+}
+
+#[test]
+fn a_reserve_precedes_further_samples_of_variants_that_miss_the_target() {
+    let mut experiment = tuning(Method::Crash, 0.5);
+    (experiment.cells[2].wanted, experiment.cells[2].priority) = (0, 0);
+    let cells = run(&mut experiment, 90.0, 10.0);
+    let first_of_reserve = cells.iter().position(|cell| *cell == 3).unwrap();
+    assert!(first_of_reserve < 6, "{cells:?}");
 }
 
 #[test]
